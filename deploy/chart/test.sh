@@ -108,6 +108,18 @@ refuse --set 'gateway.importsFrom={10.0.0.1}'
     --set 'networkPolicy.enabled=true,networkPolicy.nodeRanges={192.0.2.0/24}' >network.yaml 2>render
 [ "$(grep -A4 endPort network.yaml | grep -c -e namespaceSelector -e 192.0.2.0/24 -e 2001:db8::/64)" = 3 ] ||
     problem "the NetworkPolicy does not name the clients of imports"
+refuse --set gateway.accessLog=yes
+# logs MODE ARGUMENT...: the east-west gateways have this access log. Empty: off.
+logs() {
+    expected=$1
+    shift
+    found=$("$bin/helm" template isthmus "$here" --values "$here/ci/agent-values.yaml" "$@" | sed -n 's/^ *access_log = "\(.*\)"/\1/p')
+    [ "$found" = "$expected" ] || problem "the access log is '$found' with $*"
+}
+logs errors
+logs all --set gateway.accessLog=all
+logs '' --set gateway.accessLog=false
+logs '' --set-string compatibilityVersion=0.4
 refuse --set globalDns.enabled=true
 for wrong in zone=example.com acmeZone=acme.global.example.com nameServer=ns3.example.com 'namespaces={edge,*}'; do
     refuse --values "$here/ci/global-dns-values.yaml" --set "globalDns.$wrong"
@@ -202,6 +214,17 @@ for step in false=ClusterIP true=LoadBalancer; do
     [ "$(kubectl --namespace isthmus-system get service isthmus-gateway -o 'jsonpath={.spec.type}')" = "${step#*=}" ] ||
         problem "with connectivity.inbound=${step%=*}, the Service of the gateways is no ${step#*=}"
 done
+# installed_logs MODE ARGUMENT...: the same as `logs`, after an upgrade.
+installed_logs() {
+    expected=$1
+    shift
+    release helm upgrade isthmus "$here" --reuse-values "$@"
+    found=$(kubectl --namespace isthmus-system get configmap/isthmus-gateway -o yaml | sed -n 's/^ *access_log = "\(.*\)"/\1/p')
+    [ "$found" = "$expected" ] || problem "the access log is '$found' after helm upgrade $*"
+}
+installed_logs errors
+installed_logs '' --set gateway.accessLog=off
+installed_logs '' --set gateway.accessLog=auto
 # new_defaults COUNT: so many settings have the default of a new installation after an upgrade with further arguments.
 new_defaults() {
     count=$1

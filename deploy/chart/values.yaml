@@ -376,6 +376,9 @@ gateway:
   importsFrom: []
   # Whether proxies of other clusters can also connect with HBONE, at port 15008. East-west gateways do not need it.
   hbone: false
+  # Which connections get a line of JSON in the gateway's log: off, errors or all. auto: errors, but off with a compatibilityVersion,
+  # and after the upgrade of a cluster that has no access log.
+  accessLog: auto
   # CPU and memory of the container.
   resources:
     requests: {cpu: 100m, memory: 64Mi}

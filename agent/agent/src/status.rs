@@ -1,6 +1,7 @@
 //! `/status`: the state of the agent as JSON, for operators and `isthmus-lab`.
 
 mod diagnostics;
+mod export_notes;
 pub(crate) mod failures;
 pub mod kubernetes;
 pub mod replica;

@@ -19,6 +19,7 @@ impl From<&TrafficReport> for CalledRequest {
         Self {
             calls: from.imports.iter().map(import_to_wire).collect(),
             edges: edges_to_wire(&from.edges),
+            denials: Vec::new(),
         }
     }
 }

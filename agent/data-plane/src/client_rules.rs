@@ -42,6 +42,12 @@ pub struct ClientRules {
     pub deny: Vec<ClientRule>,
     /// A client must match one rule of each list.
     pub allow: Vec<Vec<ClientRule>>,
+    /// The AuthorizationPolicy (`namespace/name`) of each entry of `deny`. Empty if it is unknown.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub deny_policies: Vec<String>,
+    /// The policies of each entry of `allow`, separated by commas.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub allow_policies: Vec<String>,
 }
 
 impl ClientIdentity {
@@ -156,25 +162,27 @@ impl Glob {
 impl ClientRules {
     /// Whether a client may call the service. `own` is the trust domain of the called cluster.
     pub fn allow(&self, client: &SpiffeId, own: &TrustDomain) -> bool {
+        self.denying_policies(client, own).is_none()
+    }
+
+    /// `None` if the client may call the service. The text is empty if the policies are unknown.
+    pub fn denying_policies(&self, client: &SpiffeId, own: &TrustDomain) -> Option<&str> {
         let matches = |rule: &ClientRule, grants: bool| {
-            rule.iter().all(
-                |ClientCondition {
-                     clients,
-                     is_negated,
-                 }| {
-                    let includes = |identity: &ClientIdentity| {
-                        identity.includes(client, own, grants != *is_negated)
-                    };
-                    clients.iter().any(includes) != *is_negated
-                },
-            )
+            rule.iter().all(|condition| {
+                let includes = |identity: &ClientIdentity| {
+                    identity.includes(client, own, grants != condition.is_negated)
+                };
+                condition.clients.iter().any(includes) != condition.is_negated
+            })
         };
 
-        !self.deny.iter().any(|rule| matches(rule, false))
-            && self
-                .allow
-                .iter()
-                .all(|rules| rules.iter().any(|rule| matches(rule, true)))
+        if let Some(index) = self.deny.iter().position(|rule| matches(rule, false)) {
+            return Some(self.deny_policies.get(index).map_or("", String::as_str));
+        }
+
+        let excludes = |rules: &Vec<ClientRule>| !rules.iter().any(|rule| matches(rule, true));
+        let index = self.allow.iter().position(excludes)?;
+        Some(self.allow_policies.get(index).map_or("", String::as_str))
     }
 }
 

@@ -11,6 +11,7 @@ use hickory_proto::serialize::binary::{BinDecodable, BinDecoder, BinEncodable, B
 
 use super::answer::{self, Answer};
 use super::metrics::{DnsMetrics, Malformed, Zone};
+use super::name::{self, ZoneName};
 use super::record;
 use super::table::SharedTable;
 
@@ -167,6 +168,14 @@ impl Responder {
                 );
             }
         };
+
+        // The response is not prepared, so that the next query is counted too.
+        if code == ResponseCode::NXDomain
+            && let Some(ZoneName::Service(service)) = name::parse(question.query.name())
+            && self.table.count_query_for_removed(&service)
+        {
+            return reply(question, code, sections, Zone::clusterset);
+        }
 
         self.metrics.count_response(Zone::clusterset, code);
         Action::Answer(question.response(code, sections, Zone::clusterset), code)

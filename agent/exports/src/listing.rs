@@ -104,6 +104,7 @@ pub fn keep_published<'a>(
                 Some((backend.address, listed(backend)?.class.identity.clone()?))
             };
             own.sidecars = own.backends.iter().filter_map(identity).collect();
+            own.has_pod_with_proxy = !own.sidecars.is_empty();
 
             own.gateways_forward = last.mtls.is_end_to_end()
                 && own
@@ -125,6 +126,8 @@ fn with_list(own: &LocalExport, pods: &Pods, domain: &TrustDomain, traits: Trait
     });
 
     let sidecars: BTreeMap<SocketAddr, SpiffeId> = sidecars.collect();
+    own.has_pod_with_proxy = !sidecars.is_empty();
+
     let identities: BTreeSet<SpiffeId> = sidecars
         .values()
         .cloned()

@@ -99,6 +99,8 @@ pub struct LocalExport {
     pub listed_labels: Option<BTreeSet<String>>,
     /// Whether the gateways forward mTLS to all endpoints, instead of terminating it.
     pub gateways_forward: bool,
+    /// Whether any endpoint has a proxy that accepts mTLS, in each mTLS mode.
+    pub has_pod_with_proxy: bool,
     /// The identities of the endpoints whose sidecar accepts mTLS.
     pub sidecars: BTreeMap<SocketAddr, SpiffeId>,
     /// Ready endpoints by subset, which clients of other clusters can select.
@@ -120,6 +122,7 @@ impl LocalExport {
             source: export.service.clone(),
             is_mtls_automatic: true,
             listed_labels: None,
+            has_pod_with_proxy: false,
             gateways_forward: export.mtls.is_end_to_end(),
             export: export.into(),
             backends: Vec::new(),

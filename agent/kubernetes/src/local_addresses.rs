@@ -6,7 +6,9 @@ use std::net::IpAddr;
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
+use agent_translate::cluster::workload_name;
 use federation_kit::backoff::Backoff;
+use federation_model::edge::WorkloadId;
 use futures::TryStreamExt;
 use futures::future::select_all;
 use ipnet::IpNet;
@@ -73,8 +75,18 @@ const CILIUM_NODE: Kind = Kind {
 };
 const KINDS: [&Kind; 3] = [&POD, &NODE, &CILIUM_NODE];
 
-/// The ranges of each object, by UID.
-type Objects = BTreeMap<String, Vec<IpNet>>;
+/// By UID.
+type Objects = BTreeMap<String, Addresses>;
+
+/// The addresses of one object.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Addresses {
+    ranges: Vec<IpNet>,
+    /// Only of a pod with its own addresses.
+    workload: Option<WorkloadId>,
+    /// A new pod can get the address of a pod whose deletion is not complete.
+    is_terminating: bool,
+}
 
 /// The objects of the kinds whose watch works.
 #[derive(Debug, Default)]
@@ -87,8 +99,26 @@ impl AddressIndex {
             return None;
         }
 
-        let listed = self.0.values().flat_map(Objects::values).flatten().copied();
+        let listed = self.0.values().flat_map(Objects::values);
+        let listed = listed.flat_map(|object| &object.ranges).copied();
         Some(listed.chain(ranges_in(ALWAYS_LOCAL)).collect())
+    }
+
+    /// The workload at each address of a pod. Its cluster is not set.
+    pub fn workloads(&self) -> BTreeMap<IpAddr, WorkloadId> {
+        let mut workloads = BTreeMap::new();
+        for pod in self.0.get(POD.name).into_iter().flat_map(Objects::values) {
+            let Some(workload) = &pod.workload else {
+                continue;
+            };
+
+            for address in pod.ranges.iter().map(IpNet::addr) {
+                if !(pod.is_terminating && workloads.contains_key(&address)) {
+                    workloads.insert(address, workload.clone());
+                }
+            }
+        }
+        workloads
     }
 }
 
@@ -152,7 +182,7 @@ async fn follow(
                 false
             }
             Event::InitApply(object) => {
-                listed.insert(uid(&object), kind.ranges(&object));
+                listed.insert(uid(&object), kind.addresses(&object));
                 false
             }
             Event::InitDone => {
@@ -160,12 +190,12 @@ async fn follow(
                 true
             }
             Event::Apply(object) => {
-                let ranges = kind.ranges(&object);
+                let addresses = kind.addresses(&object);
                 kinds
                     .entry(kind.name)
                     .or_default()
-                    .insert(uid(&object), ranges.clone())
-                    != Some(ranges)
+                    .insert(uid(&object), addresses.clone())
+                    != Some(addresses)
             }
             Event::Delete(object) => kinds
                 .entry(kind.name)
@@ -178,6 +208,17 @@ async fn follow(
 }
 
 impl Kind {
+    fn addresses(&self, object: &DynamicObject) -> Addresses {
+        let uses_host_network = object.data.pointer("/spec/hostNetwork") == Some(&true.into());
+        let has_workload = self.name == POD.name && !uses_host_network;
+
+        Addresses {
+            ranges: self.ranges(object),
+            workload: has_workload.then(|| workload(object)),
+            is_terminating: object.metadata.deletion_timestamp.is_some(),
+        }
+    }
+
     fn ranges(&self, object: &DynamicObject) -> Vec<IpNet> {
         // The address of a finished pod can belong to another machine by now.
         if matches!(
@@ -210,6 +251,21 @@ impl Kind {
         }
         ranges
     }
+}
+
+/// Pods without a controller share the prefix of their generated names.
+fn workload(pod: &DynamicObject) -> WorkloadId {
+    let mut owners = pod.owner_references().iter();
+    let name = match owners.find(|owner| owner.controller == Some(true)) {
+        Some(owner) => workload_name(&owner.kind, &owner.name, pod.labels()),
+        None => {
+            let prefix = pod.metadata.generate_name.as_deref();
+            let name = prefix.or(pod.metadata.name.as_deref());
+            name.unwrap_or_default().trim_end_matches('-')
+        }
+    };
+
+    WorkloadId::new(None, &pod.namespace().unwrap_or_default(), name)
 }
 
 /// The addresses and ranges in a list or in JSON. The address of an interface, such as

@@ -27,6 +27,7 @@ use agent_exports::derive::{cluster_ip_ports, service_backends, session_affinity
 use agent_exports::local::InvalidExport;
 pub use ambient::{AmbientSettings, Enrollment, waypoint_labels};
 pub use endpoints::EndpointFilter;
+pub use pod::workload_name;
 
 use crate::ingress::NamespaceLabels;
 

@@ -1,7 +1,7 @@
 //! Completes the exports with the workloads, DestinationRules and policies that the proxies also
 //! get.
 
-mod authorization;
+pub(crate) mod authorization;
 mod waypoints;
 
 use std::sync::Arc;

@@ -6,6 +6,7 @@ mod nodes;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use agent_ir::Ir;
 use federation_model::edge::WorkloadId;
@@ -18,6 +19,9 @@ use tokio::time::Instant;
 use crate::demand::{DemandMeter, PROXY_INTERVAL, Reporter};
 
 pub use self::called::CalledImports;
+
+/// A denial outlasts the failure that the client's cluster reports for it.
+const DENIAL_LIFETIME: Duration = FAILURE_LIFETIME.saturating_add(Duration::from_secs(8));
 
 /// The traffic since it was last taken. Clones share it.
 #[derive(Debug, Clone, Default)]
@@ -34,6 +38,8 @@ struct Collected {
     /// The imports whose last traffic failed. A key without a cluster stands for all clusters
     /// together.
     failing: BTreeMap<ImportKey, Failing>,
+    /// The denying policies and the time of the last denial, by export and client cluster.
+    denials: BTreeMap<(ServiceId, ClusterId), (String, Instant)>,
 }
 
 #[derive(Debug)]
@@ -148,6 +154,33 @@ impl TrafficCollector {
             Some(((service.clone(), target.clone()?), millis))
         });
         targets.take(MAX_IMPORTS).collect()
+    }
+
+    /// Records the connections that an east-west gateway has denied.
+    pub fn add_denials(&self, denials: BTreeMap<(ServiceId, ClusterId), String>) {
+        if denials.is_empty() {
+            return;
+        }
+
+        let known = &mut self.lock().denials;
+        known.retain(|_, (_, at)| at.elapsed() < DENIAL_LIFETIME);
+
+        for (key, policies) in denials {
+            let has_room = known.len() < MAX_IMPORTS || known.contains_key(&key);
+            if has_room && known.insert(key, (policies, Instant::now())).is_none() {
+                self.failures_changed.notify_one();
+            }
+        }
+    }
+
+    /// The policies of the recent denials, by export and client cluster.
+    pub fn denials(&self) -> BTreeMap<(ServiceId, ClusterId), String> {
+        let collected = self.lock();
+        let all = collected.denials.iter();
+
+        all.filter(|(_, (_, at))| at.elapsed() < DENIAL_LIFETIME)
+            .map(|(key, (policies, _))| (key.clone(), policies.clone()))
+            .collect()
     }
 
     /// Forgets earlier failures, because the east-west gateways of `cluster` are reachable again.

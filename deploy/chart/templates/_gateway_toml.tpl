@@ -18,6 +18,9 @@ http_listen = "{{ .Values.listenAddress }}:15020"
 {{- if dig "telemetry" "enabled" false .Values.AsMap }}
 standard_metrics = true
 {{- end }}
+{{- with include "isthmus.gatewayAccessLog" . }}
+access_log = {{ quote . }}
+{{- end }}
 {{- if dig "ambient" "machines" false .Values.AsMap }}
 machine_agent = "isthmus-agent.{{ .Release.Namespace }}.svc:15016"
 {{- end }}
@@ -32,6 +35,19 @@ max_connections = {{ int .Values.gateway.maxConnections }}
 {{- range $key, $value := .Values.gateway.limits }}
 {{- if $value }}
 {{ snakecase $key }} = {{ int $value }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* Empty for "off", because gateways of release 0.4 reject the key. YAML reads an unquoted off as false. */}}
+{{- define "isthmus.gatewayAccessLog" -}}
+{{- $value := toString (dig "gateway" "accessLog" "auto" .Values.AsMap) }}
+{{- if has $value (list "errors" "all") }}
+{{- $value }}
+{{- else if and (eq $value "auto") (not .Values.compatibilityVersion) }}
+{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace "isthmus-gateway" }}
+{{- if or (not $installed) (contains "access_log" (dig "data" "gateway.toml" "" $installed)) }}
+{{- "errors" }}
 {{- end }}
 {{- end }}
 {{- end }}

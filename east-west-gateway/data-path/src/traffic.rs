@@ -15,17 +15,25 @@ use crate::copy::Direction;
 pub const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Further keys are not counted. The keys stay while no agent takes the reports.
-const MAX_KEYS: usize = 20_000;
+pub const MAX_KEYS: usize = 20_000;
 
-/// The counters of a proxy.
-#[derive(Debug, Default)]
-pub struct TrafficRecorder(Mutex<BTreeMap<TrafficKey, Arc<Counters>>>);
+/// The counters of a proxy. `K` can tell more clients apart than a report does.
+#[derive(Debug)]
+pub struct TrafficRecorder<K = TrafficKey>(Mutex<BTreeMap<K, Arc<Counters>>>);
+
+impl<K> Default for TrafficRecorder<K> {
+    fn default() -> Self {
+        Self(Mutex::default())
+    }
+}
 
 #[derive(Debug, Default)]
 struct Counters {
     connections: AtomicU32,
     failed_connections: AtomicU32,
     failed_attempts: AtomicU32,
+    trials: AtomicU32,
+    failed_trials: AtomicU32,
     bytes_sent: AtomicU64,
     bytes_received: AtomicU64,
     latencies: Mutex<Latencies>,
@@ -42,8 +50,8 @@ pub struct RecordedConnection {
     answered: AtomicBool,
 }
 
-impl TrafficRecorder {
-    fn counters(&self, key: TrafficKey) -> Arc<Counters> {
+impl<K: Ord + From<TrafficKey>> TrafficRecorder<K> {
+    fn counters(&self, key: K) -> Arc<Counters> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if all.len() >= MAX_KEYS && !all.contains_key(&key) {
             return Arc::default();
@@ -52,7 +60,7 @@ impl TrafficRecorder {
     }
 
     /// Records a connection that reached no endpoint.
-    pub fn failed(&self, key: TrafficKey) {
+    pub fn failed(&self, key: K) {
         let counters = self.counters(key);
         counters.connections.fetch_add(1, Ordering::Relaxed);
         counters.failed_connections.fetch_add(1, Ordering::Relaxed);
@@ -61,22 +69,35 @@ impl TrafficRecorder {
     /// Records that the endpoints in `cluster` did not accept a connection, so that another target
     /// is tried.
     pub fn attempt_failed(&self, service: &ServiceId, cluster: &ClusterId) {
-        let key = TrafficKey {
-            import: Some((service.clone(), Some(cluster.clone()))),
-            edge: None,
-        };
-        self.counters(key)
+        self.import_counters(service, Some(cluster))
             .failed_attempts
             .fetch_add(1, Ordering::Relaxed);
     }
 
+    /// Records a connection that the proxy itself opened to test a failing target in `cluster`.
+    pub fn trial(&self, service: &ServiceId, cluster: &ClusterId, has_succeeded: bool) {
+        let served_by = if has_succeeded { Some(cluster) } else { None };
+        let counters = self.import_counters(service, served_by);
+        counters.connections.fetch_add(1, Ordering::Relaxed);
+        counters.trials.fetch_add(1, Ordering::Relaxed);
+
+        if !has_succeeded {
+            counters.failed_connections.fetch_add(1, Ordering::Relaxed);
+            counters.failed_trials.fetch_add(1, Ordering::Relaxed);
+            self.attempt_failed(service, cluster);
+        }
+    }
+
+    fn import_counters(&self, service: &ServiceId, cluster: Option<&ClusterId>) -> Arc<Counters> {
+        let key = TrafficKey {
+            import: Some((service.clone(), cluster.cloned())),
+            edge: None,
+        };
+        self.counters(key.into())
+    }
+
     /// Records a connection over which `sent` bytes of the client were already sent.
-    pub fn connected(
-        &self,
-        key: TrafficKey,
-        accepted_at: Instant,
-        sent: usize,
-    ) -> RecordedConnection {
+    pub fn connected(&self, key: K, accepted_at: Instant, sent: usize) -> RecordedConnection {
         let counters = self.counters(key);
         counters.connections.fetch_add(1, Ordering::Relaxed);
         counters
@@ -91,22 +112,33 @@ impl TrafficRecorder {
         }
     }
 
+    /// Removes the statistics since the last time. `visit` also gets the number of open
+    /// connections.
+    pub fn take_each(&self, mut visit: impl FnMut(&K, TrafficStats, usize)) {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|key, counters| {
+            let open = Arc::strong_count(counters) - 1;
+            let stats = counters.take();
+
+            // Open connections continue to use their counters.
+            let is_used = open > 0 || !stats.is_empty();
+            if is_used {
+                visit(key, stats, open);
+            }
+            is_used
+        });
+    }
+}
+
+impl TrafficRecorder {
     /// Removes and returns the statistics since the last time.
     pub fn take(&self) -> TrafficReport {
         let mut report = TrafficReport::default();
-        self.0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .retain(|key, counters| {
-                let stats = counters.take();
-                let is_idle = stats.is_empty();
-                if !is_idle {
-                    report.record(key, &stats);
-                }
-                // Open connections continue to use their counters.
-                !is_idle || Arc::strong_count(counters) > 1
-            });
-
+        self.take_each(|key, stats, _open| {
+            if !stats.is_empty() {
+                report.record(key, &stats);
+            }
+        });
         report
     }
 }
@@ -122,6 +154,8 @@ impl Counters {
             connections: self.connections.swap(0, Ordering::Relaxed),
             failed_connections: self.failed_connections.swap(0, Ordering::Relaxed),
             failed_attempts: self.failed_attempts.swap(0, Ordering::Relaxed),
+            trials: self.trials.swap(0, Ordering::Relaxed),
+            failed_trials: self.failed_trials.swap(0, Ordering::Relaxed),
             bytes_sent: self.bytes_sent.swap(0, Ordering::Relaxed),
             bytes_received: self.bytes_received.swap(0, Ordering::Relaxed),
             latencies: std::mem::take(latencies),
@@ -184,7 +218,7 @@ mod tests {
 
     #[test]
     fn idle_counters_are_removed_after_their_last_connection() {
-        let recorder = TrafficRecorder::default();
+        let recorder = TrafficRecorder::<TrafficKey>::default();
         let connection = recorder.connected(key(), Instant::now(), 0);
 
         let take = || {
@@ -202,7 +236,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn latency_is_the_time_until_the_first_response() {
-        let recorder = TrafficRecorder::default();
+        let recorder = TrafficRecorder::<TrafficKey>::default();
         let connection = recorder.connected(key(), Instant::now(), 0);
         tokio::time::advance(Duration::from_secs(5)).await;
         connection.moved(Direction::ToServer, 10);
@@ -232,7 +266,7 @@ mod tests {
 
     #[test]
     fn keys_are_bounded_while_no_agent_takes_them() {
-        let recorder = TrafficRecorder::default();
+        let recorder = TrafficRecorder::<TrafficKey>::default();
         let west = "west".parse().unwrap();
         for number in 0..=MAX_KEYS {
             recorder.attempt_failed(&format!("demo/preview-{number}").parse().unwrap(), &west);

@@ -20,6 +20,7 @@ use prometheus_client::registry::Registry;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use crate::access_log::AccessLog;
 use crate::config::Config;
 use crate::config_source::{AgentEndpoint, ConfigSource, ConfigSourceParts, ReadinessGates, Store};
 use crate::egress::{Egress, EgressOptions, EgressState, socket};
@@ -27,6 +28,7 @@ use crate::listen::InboundProtocol;
 use crate::listen::threads::Listeners;
 use crate::machines::MachineAccess;
 use crate::metrics::Metrics;
+use crate::probe::metrics::RoundTripCollector;
 use crate::proxy_state::ProxyState;
 use crate::status::StatusPage;
 use crate::tracker::CloseReason;
@@ -81,7 +83,12 @@ impl Gateway {
 
         let mut registry = Registry::default();
         build_info::register(&mut registry, process.name);
-        let proxy = Arc::new(proxy_state(config, &addresses, &mut registry));
+        let mut proxy = proxy_state(config, &addresses, &mut registry);
+        let dropped = proxy.metrics.access_log_dropped.clone();
+        proxy.access_log = AccessLog::start(config.access_log, std::io::stdout(), dropped)
+            .or_exit(Exit::Internal)?;
+
+        let proxy = Arc::new(proxy);
         let identity = proxy.identity.clone();
         Certificates::register(&mut registry)
             .add(CertificateKind::Gateway, move || identity.lifetime());
@@ -212,6 +219,7 @@ fn bind_optional(
 
 fn proxy_state(config: &Config, addresses: &Addresses, registry: &mut Registry) -> ProxyState {
     let mut proxy = ProxyState::new(config.limits, Metrics::new(registry));
+    registry.register_collector(Box::new(RoundTripCollector(proxy.links.clone())));
     proxy.machines = config.machine_agent.clone().map(MachineAccess::new);
     proxy.expects_proxy_header = config.proxy_protocol;
     proxy

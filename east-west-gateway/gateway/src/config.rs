@@ -9,6 +9,8 @@ use federation_model::trust_domain::TrustDomain;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
+use crate::access_log::AccessLogMode;
+
 pub use east_west_gateway_data_path::agent::AgentAddress;
 
 /// Maximum length of a gateway's name, as for Kubernetes pods.
@@ -64,6 +66,9 @@ pub struct Config {
     /// Whether `/metrics` has Istio's standard TCP metrics for pods without a sidecar.
     #[serde(default)]
     pub standard_metrics: bool,
+    /// Which connections get a line of JSON on standard output: `off`, `errors` or `all`.
+    #[serde(default)]
+    pub access_log: AccessLogMode,
     /// `host:port` of the agent's listener for virtual machines. Absent: the gateway serves none.
     #[serde(default)]
     pub machine_agent: Option<String>,

@@ -14,6 +14,7 @@ use agent_data_plane::proxy_timing::GATEWAY_CONNECTION_DURATION;
 use east_west_gateway_data_path::agent::AgentChannel;
 
 use east_west_gateway_data_path::traffic::REPORT_INTERVAL;
+use federation_api::convert::diagnostics::denials_to_wire;
 use federation_kit::backoff::Backoff;
 use federation_kit::build_info;
 use federation_kit::drain::DrainWatcher;
@@ -359,15 +360,16 @@ impl ConfigSource {
     }
 }
 
-/// Sends the traffic since the last report. It is lost if the agent does not respond.
+/// Sends the traffic and the denials since the last report. They are lost if the agent does not
+/// respond.
 async fn report_traffic(proxy: &ProxyState, agent: &mut AgentClient) {
-    let report = proxy.traffic.take();
-    if !report.is_empty()
-        && let Ok(Err(status)) = timeout(
-            CALL_TIMEOUT,
-            agent.called(wire::CalledRequest::from(&report)),
-        )
-        .await
+    let request = wire::CalledRequest {
+        denials: denials_to_wire(&proxy.denials.take()),
+        ..wire::CalledRequest::from(&proxy.traffic.take())
+    };
+
+    if request != wire::CalledRequest::default()
+        && let Ok(Err(status)) = timeout(CALL_TIMEOUT, agent.called(request)).await
     {
         tracing::debug!(%status, "the agent did not accept the traffic statistics");
     }

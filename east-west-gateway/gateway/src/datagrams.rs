@@ -92,7 +92,7 @@ async fn relay(
 
     client.close().await;
     server.close().await;
-    proxy.metrics.connection_closed(outcome.label());
+    proxy.record_close(&tracked.log, &outcome);
 }
 
 /// Forwards datagrams until one side ends the session.

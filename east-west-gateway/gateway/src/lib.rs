@@ -11,12 +11,15 @@
 //! `forwarded` limit clients until they are verified, and [`permits`] and [`admission`] afterwards.
 //! The tests in `tests/it/` run complete gateways in one process with a simulated agent.
 
+pub mod access_log;
 pub mod admission;
 pub mod app;
 pub mod applied_config;
+pub mod client_traffic;
 pub mod config;
 pub mod config_source;
 pub mod datagrams;
+mod denials;
 pub mod egress;
 mod forwarded;
 pub mod listen;

@@ -26,7 +26,9 @@ pub use lingering_close::lingering_close;
 
 use self::first_bytes::Opening;
 use self::ingress::Relayed;
+use crate::access_log::LoggedConnection;
 use crate::applied_config::AppliedConfig;
+use crate::metrics::Direction;
 use crate::proxy_state::ProxyState;
 use crate::reverse::{self, forward};
 use crate::tls::InboundConnection;
@@ -137,27 +139,30 @@ async fn connect(
     };
     let reservation = Reservation::default();
     reservation.enter(&proxy.unverified, step, client);
+    let log = proxy.access_log.begin(Direction::Ingress, client);
 
     let connection = pin!(ingress(
         &proxy,
         protocol,
         stream,
         client,
-        reservation.clone()
+        reservation.clone(),
+        &log
     ));
-    finish_connecting(&proxy, client, reservation.run(connection).await)
+    finish_connecting(&proxy, client, &log, reservation.run(connection).await)
 }
 
-/// Counts a refusal.
+/// Counts and logs a refusal.
 pub(crate) fn finish_connecting(
     proxy: &ProxyState,
     client: SocketAddr,
+    log: &LoggedConnection,
     result: Result<Option<Box<Relayed>>, RefusalReason>,
 ) -> Option<Box<Relayed>> {
     match result {
         Ok(relayed) => relayed,
         Err(reason) => {
-            proxy.metrics.connection_refused(reason);
+            proxy.record_refusal(log, reason);
             tracing::debug!(peer = %client, reason = reason.label(), "connection refused");
             None
         }
@@ -172,6 +177,7 @@ async fn ingress(
     stream: TcpStream,
     client: SocketAddr,
     reservation: Reservation,
+    log: &LoggedConnection,
 ) -> Result<Option<Box<Relayed>>, RefusalReason> {
     let arrival = if protocol == InboundProtocol::Internal {
         Arrival::Internal
@@ -179,7 +185,7 @@ async fn ingress(
         Arrival::Public
     };
 
-    let inbound = match first_bytes::read(proxy, arrival, stream, client, reservation).await? {
+    let mut inbound = match first_bytes::read(proxy, arrival, stream, client, reservation).await? {
         Opening::HealthCheck => return Ok(None),
         Opening::Reverse(connection) => {
             return Box::pin(reverse::accept::accept(proxy, arrival, connection)).await;
@@ -191,6 +197,11 @@ async fn ingress(
     if proxy.identity.get().is_none() {
         return Err(RefusalReason::NotReady);
     }
+
+    // A load balancer may have named another client.
+    log.update(|line| line.client = inbound.client);
+    log.set_hello(&applied.config, &inbound.hello);
+    inbound.log = log.clone();
 
     if protocol == InboundProtocol::Hbone {
         return ingress::serve_session(proxy, applied, inbound, &proxy.draining)

@@ -150,6 +150,8 @@ pub struct Metrics {
     pub dial_failures: Counter,
     /// Datagrams that a receiver could not accept.
     pub datagrams_dropped: Counter,
+    /// Lines that the access log has not written.
+    pub access_log_dropped: Counter,
     /// Failed attempts to bind an egress listener. They are retried.
     pub bind_failures: Counter,
     listeners: Family<StateLabel, Gauge>,
@@ -179,6 +181,7 @@ impl Metrics {
             configurations: Family::default(),
             dial_failures: Counter::default(),
             datagrams_dropped: Counter::default(),
+            access_log_dropped: Counter::default(),
             bind_failures: Counter::default(),
             listeners: Family::default(),
             accept_failures: Counter::default(),
@@ -249,6 +252,12 @@ impl Metrics {
             "datagrams_dropped",
             "Datagrams that were dropped because the receiver or its connection was busy",
             metrics.datagrams_dropped.clone(),
+        );
+
+        gateway.register(
+            "access_log_dropped",
+            "Lines that the access log dropped, because its output was blocked or unverified clients caused too many",
+            metrics.access_log_dropped.clone(),
         );
 
         gateway.register(

@@ -6,14 +6,18 @@
 //! the next probe follows quickly, with increasing delays.
 
 pub mod link;
+pub(crate) mod metrics;
 pub mod ping;
+mod ping_recorder;
 pub mod records;
+pub mod round_trips;
 mod schedule;
 pub mod summary;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use east_west_gateway_data_path::health::TargetAddress;
 use federation_kit::channel::send_if_changed;
@@ -91,12 +95,31 @@ impl PeerLinks {
         self.used_clusters.send_modify(|_| {});
     }
 
-    fn set_lossy(&self, peer: &RemoteGateway, is_lossy: bool) {
-        self.all.send_if_modified(|links| {
-            links
-                .get_mut(peer)
-                .is_some_and(|link| std::mem::replace(&mut link.is_lossy, is_lossy) != is_lossy)
+    fn is_lossy(&self, peer: &RemoteGateway) -> bool {
+        self.all
+            .borrow()
+            .get(peer)
+            .is_some_and(|link| link.is_lossy)
+    }
+
+    fn median(&self, peer: &RemoteGateway) -> Option<Duration> {
+        self.all.borrow().get(peer)?.recent.percentile(50)
+    }
+
+    /// Notifies only if the link begins or ceases to be lossy.
+    fn record_ping(&self, peer: &RemoteGateway, round_trip: Duration, is_lossy: bool) {
+        let has_changed = self.all.send_if_modified(|links| {
+            let Some(link) = links.get_mut(peer) else {
+                return false;
+            };
+
+            link.record_ping(round_trip, Instant::now());
+            std::mem::replace(&mut link.is_lossy, is_lossy) != is_lossy
         });
+
+        if has_changed {
+            self.review_paces();
+        }
     }
 
     fn with(&self, change: impl FnOnce(&mut BTreeMap<RemoteGateway, Link>)) {

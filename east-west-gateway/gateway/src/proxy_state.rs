@@ -5,6 +5,7 @@ use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_data_plane::ServicePortId;
 use east_west_gateway_data_path::affinity::AffinityTable;
 use east_west_gateway_data_path::buffers;
 use east_west_gateway_data_path::dial::race::{DialOutcome, race};
@@ -13,7 +14,6 @@ use east_west_gateway_data_path::health::{HealthKey, HealthTracker};
 use east_west_gateway_data_path::standard_metrics::{
     CountedConnection, SeriesKey, StandardMetrics,
 };
-use east_west_gateway_data_path::traffic::TrafficRecorder;
 use east_west_gateway_data_path::tunnel::WindowBudget;
 use east_west_gateway_route::RefusalReason;
 use east_west_gateway_route::health::Failure;
@@ -21,8 +21,7 @@ use east_west_gateway_route::timing::MIN_ATTEMPT_DELAY;
 use federation_kit::exit::chain;
 use federation_kit::memory_limit;
 use federation_kit::tasks::Tasks;
-use federation_model::edge::{Edge, TrafficProtocol, WorkloadId};
-use federation_model::traffic::TrafficKey;
+use federation_model::edge::TrafficProtocol;
 use federation_model::{ClusterId, ServiceId};
 use federation_trust::{BundleSet, SharedBundles, SharedIdentity};
 use ipnet::IpNet;
@@ -30,22 +29,26 @@ use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
+use crate::access_log::{AccessLog, LoggedConnection};
 use crate::admission::Admission;
 use crate::applied_config::AppliedConfig;
+use crate::client_traffic::{ClientTraffic, CounterKey};
 use crate::config::Limits;
+use crate::denials::Denials;
 use crate::egress::clients::LocalClients;
 use crate::listen::session_threads::SessionThreads;
 use crate::machines::MachineAccess;
-use crate::metrics::Metrics;
+use crate::metrics::{Direction, Metrics};
 use crate::peers::Peers;
 use crate::permits::Permits;
 use crate::probe::PeerLinks;
 use crate::probe::records::RecordSource;
-use crate::relay::RelayLimits;
+use crate::relay::{RelayLimits, RelayOutcome};
 use crate::reverse::{OutboundSessions, Registry, Replicas};
 use crate::tls::Credentials;
 use crate::tracker::ConnectionTracker;
 use crate::tracker::peer_activity::PeerActivities;
+use crate::transport::Transport;
 use crate::tunnel::client::PoolContext;
 use crate::tunnel::moves::Moves;
 use crate::unverified::Unverified;
@@ -94,7 +97,10 @@ pub struct ProxyState {
     /// The other gateways of this cluster.
     pub replicas: Replicas,
     /// The traffic of local clients.
-    pub traffic: TrafficRecorder,
+    pub traffic: ClientTraffic,
+    /// The clients of other clusters that policies have denied.
+    pub(crate) denials: Denials,
+    pub access_log: AccessLog,
     pub metrics: Metrics,
     /// Istio's standard metrics, if they are enabled.
     pub standard_metrics: Option<StandardMetrics>,
@@ -176,7 +182,9 @@ impl ProxyState {
             reverse_from: Registry::default(),
             reverse_to: OutboundSessions::default(),
             replicas: Replicas::default(),
-            traffic: TrafficRecorder::default(),
+            traffic: ClientTraffic::default(),
+            denials: Denials::default(),
+            access_log: AccessLog::default(),
             metrics,
             standard_metrics: None,
             connections: Tasks::new(),
@@ -249,19 +257,47 @@ impl ProxyState {
     /// Where a connection of a local client is counted. There is no `target` if none was reachable.
     pub fn traffic_key(
         &self,
+        client: SocketAddr,
         service: &ServiceId,
         target: Option<&ClusterId>,
         protocol: TrafficProtocol,
-    ) -> TrafficKey {
-        let client = WorkloadId::unknown(
-            self.current()
-                .map(|applied| applied.config.trust.cluster.clone()),
-        );
+    ) -> CounterKey {
+        let cluster = self.current().map(|it| it.config.trust.cluster.clone());
         let import = (service.clone(), target.cloned());
-        TrafficKey {
-            edge: Some(Edge::to_import(client, &import, protocol).into()),
-            import: Some(import),
-        }
+        self.traffic.key(client.ip(), cluster, import, protocol)
+    }
+
+    /// Begins the access log's line for a local client.
+    pub(crate) fn log_egress(
+        &self,
+        client: SocketAddr,
+        transport: Transport,
+        port: &ServicePortId,
+    ) -> LoggedConnection {
+        let log = self.access_log.begin(Direction::Egress, client);
+        log.set_service(transport, port);
+        log.update(|line| {
+            line.client_cluster = self.current().map(|it| it.config.trust.cluster.clone());
+            line.workload = self.client_workload(client);
+        });
+        log
+    }
+
+    /// `namespace/name` of a local client, if it is known.
+    pub(crate) fn client_workload(&self, client: SocketAddr) -> Option<String> {
+        self.traffic.workload(client.ip())?.qualified_name()
+    }
+
+    /// Counts and logs a connection that reached no endpoint.
+    pub(crate) fn record_refusal(&self, log: &LoggedConnection, reason: RefusalReason) {
+        self.metrics.connection_refused(reason);
+        log.refused(reason);
+    }
+
+    /// Counts and logs the end of a connection.
+    pub(crate) fn record_close(&self, log: &LoggedConnection, outcome: &RelayOutcome) {
+        self.metrics.connection_closed(outcome.label());
+        log.closed(outcome);
     }
 
     /// Counts a connection in the standard metrics, if they are enabled.

@@ -28,7 +28,7 @@ pub use east_west_gateway_data_path::dial::Credentials;
 use east_west_gateway_data_path::link::{LinkSocket, ProxyTunnel};
 use east_west_gateway_data_path::prefixed::PrefixedIo;
 
-use crate::applied_config::AppliedConfig;
+use crate::access_log::LoggedConnection;
 use crate::listen::lingering_close;
 use crate::unverified::Reservation;
 
@@ -52,18 +52,18 @@ pub struct InboundConnection {
     /// Whether the connection goes through an HTTP proxy.
     pub is_proxied: bool,
     pub(crate) reservation: Reservation,
+    pub(crate) log: LoggedConnection,
 }
 
-/// Completes the TLS handshake if `access` allows the client. Otherwise the client gets an alert,
+/// Completes the TLS handshake if `authorizer` allows the client. Otherwise the client gets an alert,
 /// and the connection is closed.
 pub async fn accept(
     inbound: InboundConnection,
-    applied: Arc<AppliedConfig>,
-    access: RequestedAccess,
+    authorizer: &Arc<ClientAuthorizer>,
     credentials: Credentials<'_>,
     limit: Duration,
 ) -> Result<(ClientTlsStream, VerifiedPeer), RefusalReason> {
-    let alpn = match &access {
+    let alpn = match authorizer.access() {
         RequestedAccess::Session => &SESSION_ALPN[..],
         // Without a common protocol, rustls would send a different alert before it asks for the
         // certificate.
@@ -71,7 +71,6 @@ pub async fn accept(
         _ => &MESH_ALPN,
     };
 
-    let authorizer = Arc::new(ClientAuthorizer::new(applied, access));
     let config = server_config(ServerTls {
         identity: credentials.identity.clone(),
         bundles: credentials.bundles.clone(),

@@ -20,6 +20,7 @@ pub use connection_kind::{CloseReason, ConnectionKind, DatagramSession};
 pub use drains::EndpointRecorder;
 pub use peer_activity::{PeerActivity, PeerConnection};
 
+use crate::access_log::LoggedConnection;
 use crate::applied_config::AppliedConfig;
 use crate::metrics::Direction;
 
@@ -82,6 +83,7 @@ impl ConnectionTracker {
             peer: None,
             traffic: None,
             counted: None,
+            log: LoggedConnection::default(),
         })
     }
 
@@ -144,6 +146,8 @@ pub struct TrackedConnection {
     traffic: Option<Arc<RecordedConnection>>,
     /// Its series of the standard metrics, until the relay takes it.
     pub counted: Option<CountedConnection>,
+    /// Its line of the access log.
+    pub(crate) log: LoggedConnection,
 }
 
 impl TrackedConnection {

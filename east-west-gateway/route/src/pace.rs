@@ -9,10 +9,14 @@ pub const FAST_PINGS: Duration = Duration::from_millis(500);
 /// How long a cluster counts as in use after its last traffic.
 pub const USE_LIFETIME: Duration = Duration::from_secs(300);
 
-/// With at most this many other clusters, those without traffic get pings too.
-const MAX_PINGED: u32 = 4;
+/// With at most this many other clusters, those without traffic get a ping every few seconds.
+const MAX_OFTEN_PINGED: u32 = 4;
+/// With at most this many, they get rare pings.
+const MAX_RARELY_PINGED: u32 = 9;
+/// The time between two rare pings. It is below that of TCP keepalive, which would add packets.
+const RARE_PINGS: Duration = Duration::from_secs(25);
 
-/// So many probe intervals fit into the 90 s after which a gateway closes a probe's connection.
+/// So many probe intervals fit into the 90 s after which release 0.4 closes a probe's connection.
 const INTERVALS_PER_CONNECTION: u32 = 8;
 
 /// The schedule of the probes of one address.
@@ -37,10 +41,18 @@ impl Pace {
     /// For the others, if this gateway probes so many `clusters`.
     pub fn idle(interval: Duration, clusters: usize) -> Self {
         let clusters = u32::try_from(clusters).unwrap_or(u32::MAX).max(2);
-        if clusters <= MAX_PINGED {
+        if clusters <= MAX_OFTEN_PINGED {
             return Self {
                 handshakes: interval.saturating_mul(INTERVALS_PER_CONNECTION),
                 pings: Some(Duration::from_secs(clusters.into())),
+            };
+        }
+
+        // Fewer handshakes pay for the pings.
+        if clusters <= MAX_RARELY_PINGED {
+            return Self {
+                handshakes: interval.saturating_mul(clusters * 3),
+                pings: Some(RARE_PINGS),
             };
         }
 
@@ -48,6 +60,11 @@ impl Pace {
             handshakes: interval.saturating_mul(clusters.saturating_mul(2)),
             pings: None,
         }
+    }
+
+    /// Whether a changed round trip needs further pings, because the usual ones take minutes.
+    pub fn is_rare(self) -> bool {
+        self.pings == Some(RARE_PINGS)
     }
 
     /// Whether a silence of a second means that the cluster is unreachable.
@@ -74,11 +91,25 @@ mod tests {
     }
 
     #[test]
+    fn rare_pings_cost_no_more_than_the_handshakes_that_they_replace() {
+        for clusters in 5..=9 {
+            let only_handshakes = Pace {
+                handshakes: INTERVAL * clusters * 2,
+                pings: None,
+            };
+            let pace = Pace::idle(INTERVAL, clusters as usize);
+
+            assert!(pace.is_rare());
+            assert!(bytes_per_second(pace) <= bytes_per_second(only_handshakes));
+        }
+    }
+
+    #[test]
     fn idle_traffic_grows_in_proportion_to_the_clusters() {
         assert!(idle_bytes(3) < 0.25 * 6.0 * bytes_per_second(Pace::in_use(INTERVAL)));
         for clusters in 3..=25 {
             assert!(
-                idle_bytes(10 * clusters) <= 12.0 * idle_bytes(clusters),
+                idle_bytes(10 * clusters) <= 12.5 * idle_bytes(clusters),
                 "{clusters}"
             );
         }

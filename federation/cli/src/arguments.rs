@@ -15,6 +15,7 @@ mod machine;
 mod members;
 mod migrate;
 mod network_policies;
+mod period;
 mod proxy;
 mod recovery;
 mod setup;
@@ -44,6 +45,7 @@ pub use self::machine::{MachineCommand, MachineTokenArgs};
 pub use self::members::MembersCommand;
 pub use self::migrate::MigrateArgs;
 pub use self::network_policies::NetworkPoliciesArgs;
+pub use self::period::{PeriodArgs, TransfersArgs};
 pub use self::proxy::{InjectArgs, KubectlArgs, PodArgs, ProxyCommand, Section};
 pub use self::recovery::{PromoteArgs, RecoverArgs};
 pub use self::setup::{
@@ -313,6 +315,16 @@ pub enum Verb {
     /// only traffic to imported services is known.
     #[command(after_help = top::EXAMPLES)]
     Top(TopArgs),
+    /// List past and ongoing problems, with the clients that they hit and the changes around them.
+    ///
+    /// Each server records the last seven days by itself, while it runs.
+    #[command(after_help = period::INCIDENTS_EXAMPLES)]
+    Incidents(PeriodArgs),
+    /// Show the bytes that crossed clusters and regions, by service and pair of clusters.
+    ///
+    /// These are the bytes of the applications, without the overhead of TLS and TCP.
+    #[command(after_help = period::TRANSFERS_EXAMPLES)]
+    Transfers(TransfersArgs),
     /// Open the dashboard, or print a sign-in link to it.
     ///
     /// If `install` or `join` has started the server, and this machine cannot reach its dashboard,

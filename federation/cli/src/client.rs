@@ -3,6 +3,8 @@
 pub(crate) mod certificate;
 mod failover;
 
+pub(crate) use self::failover::invalid_response;
+
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::path::{Path, PathBuf};

@@ -104,6 +104,16 @@ pub fn format_micros(micros: u32) -> String {
     }
 }
 
+/// Formats a rate or an average as the dashboard does: `<0.1`, `4.5`, `120`; zero as an empty text.
+pub fn format_count(count: f64) -> String {
+    match count {
+        0.0 => String::new(),
+        ..0.05 => "<0.1".to_owned(),
+        ..10.0 => ((count * 10.0).round() / 10.0).to_string(),
+        _ => count.round().to_string(),
+    }
+}
+
 /// Formats a size with at least two digits, for example `9999 B` and `10 kB`.
 pub fn format_bytes(bytes: u64) -> String {
     match bytes {

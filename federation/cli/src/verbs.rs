@@ -18,6 +18,7 @@ pub mod explain_gateway;
 pub mod explain_pod;
 pub mod explain_request;
 mod gather;
+pub mod incidents;
 pub mod inject;
 mod install;
 mod join;
@@ -41,6 +42,7 @@ pub mod status;
 pub mod token;
 pub mod top;
 pub mod traffic;
+pub mod transfers;
 pub mod trust;
 mod uninstall;
 mod upgrade;
@@ -110,6 +112,10 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             without_servers::list(&connection, output, latency::fetch, latency::report).await
         }
         Verb::Top(arguments) => top::run(&connect().await?, &arguments, output).await,
+        Verb::Incidents(period) => Box::pin(incidents::run(&connection, period, output)).await,
+        Verb::Transfers(arguments) => {
+            Box::pin(transfers::run(&connection, arguments, output)).await
+        }
         Verb::Dashboard(arguments) => dashboard::run(&connection, &arguments, output).await,
         Verb::Clusters {
             command: None | Some(ClustersCommand::List),

@@ -229,6 +229,36 @@ impl AdminClient {
             .await
     }
 
+    /// Reads the round trips between all clusters.
+    pub async fn links(&self) -> Result<wire::LinksResponse, ClientError> {
+        let method =
+            |mut stub: AdminStub<Channel>, request| async move { stub.links(request).await };
+        self.call(self.timing.response_timeout, wire::LinksRequest {}, method)
+            .await
+    }
+
+    /// Reads the incidents of a period.
+    pub async fn incidents(
+        &self,
+        period: wire::Period,
+    ) -> Result<wire::IncidentsResponse, ClientError> {
+        let method =
+            |mut stub: AdminStub<Channel>, request| async move { stub.incidents(request).await };
+        self.call(self.timing.response_timeout, period, method)
+            .await
+    }
+
+    /// Reads the bytes between clusters within a period.
+    pub async fn transfers(
+        &self,
+        period: wire::Period,
+    ) -> Result<wire::TransfersResponse, ClientError> {
+        let method =
+            |mut stub: AdminStub<Channel>, request| async move { stub.transfers(request).await };
+        self.call(self.timing.response_timeout, period, method)
+            .await
+    }
+
     /// Adds an empty server as a learner.
     pub async fn add_member(
         &self,

@@ -156,7 +156,22 @@ impl ClustersetCalls {
             }
         }
 
+        calls.add_withdrawn(signals);
         calls
+    }
+
+    fn add_withdrawn(&mut self, signals: &BTreeMap<ClusterId, ClusterSignals>) {
+        let health = CallHealth::new(HealthState::Down, Cause::NotExported, Vec::new(), None);
+        let health = Arc::new(health);
+
+        for (caller, own) in signals {
+            for service in &own.withdrawn {
+                let by_caller = self.unhealthy.entry(service.clone()).or_default();
+                Arc::make_mut(by_caller).insert(caller.clone(), Arc::clone(&health));
+                self.worst.insert(service.clone(), HealthState::Down);
+                self.total += 1;
+            }
+        }
     }
 
     /// The health of calls to an exported service.
@@ -245,7 +260,10 @@ impl CallProblemKey {
             return health.clusters.iter().map(of_link).collect();
         }
 
-        let is_measured = matches!(cause, Cause::ConnectionsFail | Cause::RequestsFail);
+        let is_measured = matches!(
+            cause,
+            Cause::PolicyDenied | Cause::ConnectionsFail | Cause::RequestsFail | Cause::NotExported
+        );
         vec![Self {
             cause,
             clusters: health.clusters.clone(),
@@ -255,6 +273,22 @@ impl CallProblemKey {
 }
 
 impl CallProblem {
+    /// Whether it includes these unhealthy calls of `caller`.
+    pub fn includes(&self, service: &ServiceId, caller: &ClusterId, health: &CallHealth) -> bool {
+        let has_key = |key: &CallProblemKey| {
+            key.clusters == self.clusters
+                && key
+                    .service
+                    .as_ref()
+                    .is_none_or(|it| self.services.contains(it))
+        };
+
+        health.cause == Some(self.cause)
+            && CallProblemKey::all(self.cause, health, service, caller)
+                .iter()
+                .any(has_key)
+    }
+
     /// A cluster without a gateway reaches no service, while others can reach some.
     pub(super) fn worst_caller(&self) -> Option<&ClusterId> {
         let has_no_gateway =
@@ -414,6 +448,14 @@ impl fmt::Display for CallProblem {
             Cause::DirectLinkCut => write!(
                 f,
                 "the direct link from {callers} to {clusters} is cut: a relay carries the traffic for {services}"
+            ),
+            Cause::PolicyDenied => write!(
+                f,
+                "an AuthorizationPolicy in {clusters} denies connections from {callers} to {services}"
+            ),
+            Cause::NotExported => write!(
+                f,
+                "{services} is no longer exported to {callers}, where clients still use it: {effect}"
             ),
             Cause::ConnectionsFail if !self.clusters.is_empty() => {
                 let effect = if down { "" } else { ": other clusters answer" };

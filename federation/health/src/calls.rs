@@ -56,12 +56,16 @@ pub enum Cause {
     /// Only relays lead to the exporting cluster, and the failover policy allows none of their
     /// regions.
     RelayNotAllowed,
+    /// An AuthorizationPolicy of the exporting cluster denies the connections.
+    PolicyDenied,
     /// Connections fail, according to the gateways and Envoys of the calling cluster.
     ConnectionsFail,
     /// Requests fail, according to the Envoys of the calling cluster.
     RequestsFail,
     /// The exporting cluster has no ready endpoint.
     NoReadyEndpoints,
+    /// Clients still use a service that is no longer exported to their cluster.
+    NotExported,
     /// The active cluster does not export the service to the calling one.
     ActiveNotExported,
     /// All exporting clusters are drained.
@@ -97,7 +101,7 @@ impl HealthState {
 
 impl Cause {
     /// All causes.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 20] = [
         Self::NoGateway,
         Self::GatewaysUnreachable,
         Self::LinkDown,
@@ -105,9 +109,11 @@ impl Cause {
         Self::NoRelay,
         Self::NoInternalPort,
         Self::RelayNotAllowed,
+        Self::PolicyDenied,
         Self::ConnectionsFail,
         Self::RequestsFail,
         Self::NoReadyEndpoints,
+        Self::NotExported,
         Self::ActiveNotExported,
         Self::Drained,
         Self::NotAllowed,
@@ -128,9 +134,11 @@ impl Cause {
             Self::NoRelay => "no_relay",
             Self::NoInternalPort => "no_internal_port",
             Self::RelayNotAllowed => "relay_not_allowed",
+            Self::PolicyDenied => "policy_denied",
             Self::ConnectionsFail => "connections_fail",
             Self::RequestsFail => "requests_fail",
             Self::NoReadyEndpoints => "no_ready_endpoints",
+            Self::NotExported => "not_exported",
             Self::ActiveNotExported => "active_not_exported",
             Self::Drained => "drained",
             Self::NotAllowed => "not_allowed",
@@ -221,6 +229,13 @@ impl fmt::Display for CallHealth {
                 write!(f, "the failover policy allows no relay to {clusters}")
             }
             Some(Cause::DirectLinkCut) => write!(f, "the direct link to {clusters} is cut"),
+            Some(Cause::PolicyDenied) => {
+                write!(
+                    f,
+                    "an AuthorizationPolicy in {clusters} denies the connections"
+                )
+            }
+            Some(Cause::NotExported) => f.write_str("the service is no longer exported to it"),
             Some(Cause::ConnectionsFail) if self.clusters.is_empty() => {
                 f.write_str("connections fail")
             }
@@ -252,7 +267,7 @@ impl CallHealth {
         since: None,
     };
 
-    fn new(
+    pub(super) fn new(
         state: HealthState,
         cause: Cause,
         clusters: Vec<ClusterId>,
@@ -378,6 +393,12 @@ impl CallerView<'_> {
             } else {
                 HealthState::Degraded
             };
+
+            let denying = self.denying_clusters(service, &exports);
+            if !denying.is_empty() {
+                return Some(CallHealth::new(state, Cause::PolicyDenied, denying, None));
+            }
+
             let cause = match failure.unit {
                 TrafficUnit::Connections => Cause::ConnectionsFail,
                 TrafficUnit::Requests => Cause::RequestsFail,
@@ -390,6 +411,18 @@ impl CallerView<'_> {
             |obstacle: &Obstacle<'_>| !matches!(obstacle.cause, Cause::Drained | Cause::NotAllowed);
         weak.extend(unusable.into_iter().filter(unintended));
         Some(CallHealth::from_obstacles(HealthState::Degraded, &weak))
+    }
+
+    /// The exporters whose east-west gateways deny the connections of this cluster.
+    fn denying_clusters(&self, service: &ServiceId, exports: &[&Export]) -> Vec<ClusterId> {
+        let key = (service.clone(), self.cluster.clone());
+        let denies = |cluster: &&ClusterId| {
+            let signals = self.signals.get(*cluster);
+            signals.is_some_and(|signals| signals.denials.contains_key(&key))
+        };
+
+        let exporters = exports.iter().map(|export| &export.cluster);
+        exporters.filter(denies).cloned().collect()
     }
 
     /// Whether the calls of the cluster are healthy if all exports of `exporters` are
@@ -491,7 +524,12 @@ impl CallerView<'_> {
                 .failing_targets
                 .get(service)?
                 .get(&export.cluster)?;
-            obstacle(Cause::ConnectionsFail, Some(*since))
+
+            if self.denying_clusters(service, &[export]).is_empty() {
+                obstacle(Cause::ConnectionsFail, Some(*since))
+            } else {
+                obstacle(Cause::PolicyDenied, Some(*since))
+            }
         };
 
         if export.cluster == *self.cluster {

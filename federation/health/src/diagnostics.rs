@@ -18,6 +18,13 @@ pub const MAX_FAILING_EXPORTS: usize = 20;
 /// Maximum number of target ports of one export.
 pub const MAX_TARGET_PORTS: usize = 16;
 
+/// Maximum number of denials, and of notes about exports, in a report.
+pub const MAX_NOTES: usize = 100;
+
+/// The AuthorizationPolicies that have recently denied connections, by exported service and client
+/// cluster. The text is empty if the policies are unknown.
+pub type Denials = BTreeMap<(ServiceId, ClusterId), String>;
+
 /// The part of a cluster's measurements that explains problems.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Diagnostics {
@@ -28,6 +35,17 @@ pub struct Diagnostics {
     pub target_ports: BTreeMap<ServiceId, BTreeSet<PortMapping>>,
     /// `None` from an earlier release.
     pub ca_issuer: Option<CaIssuer>,
+    pub denials: Denials,
+    pub export_notes: Vec<ExportNote>,
+}
+
+/// A setting of an export that can make its connections fail.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ExportNote {
+    pub service: ServiceId,
+    pub text: String,
+    /// What to do if connections fail. `None` if the setting is an unlikely cause.
+    pub next_step: Option<String>,
 }
 
 /// A TCP port of a Service, and a port of its ready endpoints behind it.

@@ -9,6 +9,7 @@ use super::history::HistoryHealth;
 use super::ignored::IgnoredResource;
 use super::local_failure::{LocalFailure, LocalFailures};
 use super::problem::Problem;
+use super::slow_link::SlowLink;
 use super::time::TimeHealth;
 
 /// A server that lags by more entries than this has a problem.
@@ -41,6 +42,7 @@ pub struct FederationHealth {
     pub disconnected_agents: Vec<(String, u64)>,
     /// Unhealthy calls between clusters.
     pub calls: Vec<CallProblem>,
+    pub slow_links: Vec<SlowLink>,
     /// Number of services with conflicting exports.
     pub conflicts: u32,
     /// Clusters whose Envoys or sidecars need attention.
@@ -251,6 +253,7 @@ impl FederationHealth {
     /// The problems of clusters, their traffic and certificates.
     fn cluster_problems(&self) -> Vec<Problem> {
         let mut problems: Vec<_> = self.calls.iter().cloned().map(Problem::Calls).collect();
+        problems.extend(self.slow_links.iter().cloned().map(Problem::LinkSlow));
         problems.extend(self.proxies.iter().flat_map(ProxyProblems::problems));
         if self.conflicts > 0 {
             problems.push(Problem::ConflictingExports {

@@ -22,6 +22,7 @@ pub mod local_failure;
 pub mod measurements;
 pub mod paths;
 pub mod problem;
+pub mod slow_link;
 pub mod time;
 
 pub use call_problem::{CallProblem, ClustersetCalls};
@@ -34,4 +35,5 @@ pub use history::HistoryHealth;
 pub use ignored::IgnoredResource;
 pub use local_failure::{FailureKind, LocalFailure, LocalFailures};
 pub use problem::{Finding, Problem, Severity};
+pub use slow_link::SlowLink;
 pub use time::{StalledRotation, TimeHealth};

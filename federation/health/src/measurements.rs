@@ -15,6 +15,7 @@ use federation_model::traffic::{TrafficReport, TrafficStats};
 use federation_model::turns::take_turns;
 use serde::Serialize;
 
+use crate::diagnostics::Denials;
 use crate::{Diagnostics, IgnoredResource, LocalFailures};
 
 /// Maximum number of gateways in a report.
@@ -115,6 +116,12 @@ pub struct LinkSample {
     pub reachable: bool,
     /// The 50th, 90th and 99th percentile of recent round trips in microseconds, if measured.
     pub round_trip_micros: Option<[u32; 3]>,
+    /// The shortest of these round trips. `None` from earlier releases.
+    pub min_micros: Option<u32>,
+    /// The time since the last one. `None` from earlier releases.
+    pub age_ms: Option<u32>,
+    /// Failed probes among the recent ones.
+    pub loss_percent: u8,
     /// Number of probes since the start of the gateways.
     pub probes: u64,
     /// Those without a response.
@@ -148,6 +155,10 @@ pub struct ClusterSignals {
     /// The exporting clusters of each service that accept no connection, and since when. Calls may
     /// use other clusters.
     pub failing_targets: BTreeMap<ServiceId, BTreeMap<ClusterId, UnixMillis>>,
+    /// The services that its clients still use, and that are no longer exported to it.
+    pub withdrawn: BTreeSet<ServiceId>,
+    /// The connections of other clusters that its east-west gateways deny.
+    pub denials: Denials,
     /// Envoys that reject their configuration, with their errors.
     pub rejecting_proxies: BTreeMap<String, String>,
     /// Running pods that should have a sidecar but have none.

@@ -10,6 +10,7 @@ use super::calls::HealthState;
 use super::federation::RefusedAgent;
 use super::ignored::IgnoredResource;
 use super::local_failure::{FailureKind, LocalFailure};
+use super::slow_link::SlowLink;
 use super::time::StalledRotation;
 
 /// How urgent a problem is.
@@ -132,6 +133,8 @@ pub enum Problem {
     SharedCa { clusters: Vec<String> },
     /// Calls between clusters fail or are degraded.
     Calls(CallProblem),
+    /// The round trip between two clusters is far above its baseline.
+    LinkSlow(SlowLink),
     /// The disk of a server is full, so it refuses changes.
     DiskFull {
         /// The id of the server.
@@ -233,6 +236,7 @@ impl Problem {
             | Self::ServerUnreachable { .. }
             | Self::ServerStalled { .. }
             | Self::ServerLagging { .. }
+            | Self::LinkSlow(_)
             | Self::AgentRefused(_)
             | Self::AgentDisconnected { .. }
             | Self::ConflictingExports { .. }
@@ -267,6 +271,7 @@ impl Problem {
             Self::ServerLagging { .. } => "server_behind",
             Self::SharedCa { .. } => "shared_ca",
             Self::Calls(calls) => calls.cause.code(),
+            Self::LinkSlow(_) => "link_slow",
             Self::DiskFull { .. } => "disk_full",
             Self::AgentRefused(_) => "agent_refused",
             Self::ClusterExpired { .. } => "cluster_expired",
@@ -323,6 +328,7 @@ impl Problem {
         let clusters: Vec<String> = match self {
             Self::Calls(calls) if calls.clusters.is_empty() => names(&calls.callers),
             Self::Calls(calls) => names(&calls.clusters),
+            Self::LinkSlow(link) => names(&link.clusters),
             Self::SharedCa { clusters } => clusters.clone(),
             Self::AgentRefused(RefusedAgent { cluster, .. })
             | Self::Local(LocalFailure { cluster, .. })

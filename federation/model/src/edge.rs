@@ -99,6 +99,14 @@ impl WorkloadId {
         }
     }
 
+    /// `namespace/name`; `None` if the name is unknown.
+    pub fn qualified_name(&self) -> Option<String> {
+        match self.name.as_str() {
+            "" => None,
+            name => Some(format!("{}/{name}", self.namespace.as_str())),
+        }
+    }
+
     /// See [`Name::new`].
     pub fn new(cluster: Option<ClusterId>, namespace: &str, name: &str) -> Self {
         Self {

@@ -10,6 +10,9 @@ use crate::ids::{ClusterId, UnixMillis};
 use crate::recovery::Recovery;
 use crate::round_trip::RoundTrip;
 
+/// The round trip of a link in use describes the pings of this time.
+pub const ROUND_TRIP_WINDOW: Duration = Duration::from_secs(12);
+
 /// Smallest reported change of the loss, in percentage points.
 const LOSS_STEP: u8 = 10;
 /// A relay stays the preferred one until another is faster by a quarter and this time. A change

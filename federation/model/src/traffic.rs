@@ -10,6 +10,7 @@ mod latencies;
 mod rates;
 mod stats;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -88,6 +89,21 @@ impl TrafficReport {
         for (edge, stats) in &other.edges {
             self.is_truncated |= !add_bounded(&mut self.edges, edge, stats, max_edges);
         }
+    }
+
+    /// The report with only the traffic of clients.
+    #[must_use]
+    pub fn without_trials(&self) -> Cow<'_, Self> {
+        if self.imports.values().all(|stats| stats.trials == 0) {
+            return Cow::Borrowed(self);
+        }
+
+        let mut report = self.clone();
+        report
+            .imports
+            .values_mut()
+            .for_each(TrafficStats::remove_trials);
+        Cow::Owned(report)
     }
 
     /// The traffic to each imported service, in all clusters together.

@@ -14,8 +14,6 @@
 )]
 #![allow(dead_code, reason = "the harness has more than is needed here")]
 
-#[path = "../tests/it/browser.rs"]
-mod browser;
 #[path = "../tests/it/harness.rs"]
 mod harness;
 #[path = "../tests/it/sample.rs"]
@@ -26,8 +24,8 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use browser::Browser;
 use federation_api::federation as wire;
+use federation_testkit::browser::Browser;
 use sample::SampleClusterset;
 use serde_json::json;
 

@@ -3,7 +3,7 @@
 //!
 //! Reading order: [`live`] (current measurements, exchanged between the servers) → [`catalog`]
 //! (summary of the exports) → [`report`] (pure evaluation) → [`monitor`] (evaluates after each
-//! change) → [`metrics`]. The same measurements steer traffic: [`routing`] → [`rooms`] (spill-over)
+//! change) → [`recording`] and [`metrics`]. The same measurements steer traffic: [`routing`] → [`rooms`] (spill-over)
 //! and [`drain_aborts`].
 
 pub(crate) mod catalog;
@@ -11,6 +11,7 @@ mod drain_aborts;
 pub(crate) mod live;
 pub(crate) mod metrics;
 pub(crate) mod monitor;
+mod recording;
 pub(crate) mod report;
 mod rooms;
 mod routing;

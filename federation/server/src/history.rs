@@ -1,53 +1,61 @@
-//! What happened within the last day: problems, links and calls. Each server records it by itself.
+//! What happened within the last week: problems, links and calls. Each server records it by itself.
 //!
-//! Reading order: [`window`], [`rates`], [`demand`], [`incidents`], [`links`], [`failovers`] and
-//! [`traffic`] (pure, limited in size) → [`files`].
+//! Reading order: [`window`], [`rates`] and [`demand`] (the last minutes) → [`links`], [`traffic`],
+//! [`transfers`], [`failovers`] and [`usage`] (from the reports) → [`outages`], [`incidents`] and
+//! [`impacts`] (from the health) → [`storage`] and [`files`]. All but the last two are pure, and
+//! limited in size.
 
 mod demand;
 pub(crate) mod failovers;
-pub(crate) mod files;
+mod files;
 pub(crate) mod flows;
+pub(crate) mod impacts;
+pub(crate) mod incident_details;
 pub(crate) mod incidents;
 pub(crate) mod links;
+pub(crate) mod outages;
 pub(crate) mod rates;
+mod storage;
 pub(crate) mod traffic;
+pub(crate) mod transfers;
+pub(crate) mod usage;
 mod window;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use federation_health::measurements::Measurements;
 use federation_model::drain::error_watch::ErrorWatch;
 use federation_model::{ClusterId, DrainScope, UnixMillis};
-use tokio::time::{MissedTickBehavior, interval};
 
 use self::demand::DemandWindows;
 use self::failovers::Failovers;
-use self::files::HistoryFiles;
 use self::incidents::Incidents;
 use self::links::LinkHistory;
+use self::outages::Outages;
 use self::rates::RateWindows;
 use self::traffic::{RecentCalls, TrafficHistory};
+use self::transfers::TransferHistory;
+use self::usage::Usage;
 
-/// Interval at which changed incidents are written to disk.
-const SAVE_INTERVAL: Duration = Duration::from_secs(2);
-/// The resolution of the recent traffic.
-const MINUTE_MILLIS: u64 = 60_000;
-/// How long links and failovers are kept.
-const DAY_MILLIS: u64 = 86_400_000;
+pub(crate) const MINUTE_MILLIS: u64 = 60_000;
+const QUARTER_MILLIS: u64 = 15 * MINUTE_MILLIS;
+const HOUR_MILLIS: u64 = 60 * MINUTE_MILLIS;
+const DAY_MILLIS: u64 = 24 * HOUR_MILLIS;
+const WEEK_MILLIS: u64 = 7 * DAY_MILLIS;
 
 /// The watch of each drain with a limit for errors.
 type ErrorWatches = BTreeMap<(ClusterId, DrainScope), ErrorWatch>;
 
-/// Clones share the history.
+/// Clones share the history. Code that needs several parts locks them in the order of the fields.
 #[derive(Debug, Clone, Default)]
 pub struct History(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
     incidents: Mutex<Incidents>,
+    usage: Mutex<Usage>,
+    outages: Mutex<Outages>,
     links: Mutex<LinkHistory>,
     rates: Mutex<RateWindows>,
     demand: Mutex<DemandWindows>,
@@ -55,145 +63,84 @@ struct Shared {
     failovers: Mutex<Failovers>,
     recent_calls: Mutex<RecentCalls>,
     traffic: Mutex<TrafficHistory>,
+    transfers: Mutex<TransferHistory>,
 }
 
 impl History {
     /// Records the links and calls of one report.
     pub(crate) fn add(&self, cluster: &ClusterId, measurements: &Measurements, now: UnixMillis) {
-        self.links().add(cluster, measurements, now);
-        self.rates().add(cluster, &measurements.traffic, now);
-        self.demand().add(cluster, &measurements.traffic, now);
+        // Trials replace the connections that the kernel refuses, which no gateway can count.
         self.error_watches()
             .values_mut()
             .for_each(|watch| watch.record(cluster, &measurements.traffic, now));
-        self.failovers().add(cluster, measurements, now);
-        self.recent_calls().add(cluster, measurements);
-    }
 
-    fn recent_calls(&self) -> MutexGuard<'_, RecentCalls> {
-        self.0
-            .recent_calls
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        let traffic = measurements.traffic.without_trials();
+        self.links().add(cluster, measurements, now);
+        self.usage().add(cluster, &traffic, now);
+        self.rates().add(cluster, &traffic, now);
+        self.demand().add(cluster, &traffic, now);
+        self.failovers().add(cluster, &traffic, now);
+        self.recent_calls().add(cluster, &traffic);
+        self.transfers().add(cluster, &traffic, now);
     }
 
     /// The recorded problems.
     pub(crate) fn incidents(&self) -> MutexGuard<'_, Incidents> {
-        self.0
-            .incidents
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.incidents)
+    }
+
+    /// The imports that clients use.
+    pub(crate) fn usage(&self) -> MutexGuard<'_, Usage> {
+        lock(&self.0.usage)
+    }
+
+    /// When these imports were unavailable.
+    pub(crate) fn outages(&self) -> MutexGuard<'_, Outages> {
+        lock(&self.0.outages)
     }
 
     /// The measured links.
     pub(crate) fn links(&self) -> MutexGuard<'_, LinkHistory> {
-        self.0.links.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.links)
     }
 
     /// The current rates, and the service graph.
     pub(crate) fn rates(&self) -> MutexGuard<'_, RateWindows> {
-        self.0.rates.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.rates)
     }
 
     /// The present rates of calls.
     pub(crate) fn demand(&self) -> MutexGuard<'_, DemandWindows> {
-        self.0.demand.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.demand)
     }
 
     /// The errors during drains.
     pub(crate) fn error_watches(&self) -> MutexGuard<'_, ErrorWatches> {
-        self.0
-            .error_watches
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.error_watches)
     }
 
     /// When traffic moved between clusters.
     pub(crate) fn failovers(&self) -> MutexGuard<'_, Failovers> {
-        self.0
-            .failovers
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.failovers)
+    }
+
+    fn recent_calls(&self) -> MutexGuard<'_, RecentCalls> {
+        lock(&self.0.recent_calls)
     }
 
     /// The recorded calls.
     pub(crate) fn traffic(&self) -> MutexGuard<'_, TrafficHistory> {
-        self.0
-            .traffic
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.traffic)
     }
 
-    /// Restores the history from `directory` and keeps it there, forever. Without a readable
-    /// directory, it is lost with the process. `now` is the clusterset's time.
-    pub(crate) async fn keep(&self, directory: PathBuf, now: impl Fn() -> UnixMillis) {
-        let files = HistoryFiles::new(directory);
-        self.blocking(&files, now(), |history, files, now| {
-            *history.incidents() = files.load_incidents();
-            history.traffic().restore(files.load_traffic(now));
-        })
-        .await;
-
-        let mut ticks = interval(SAVE_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-
-        let mut minute = now().0 / MINUTE_MILLIS;
-        loop {
-            ticks.tick().await;
-            let time = now();
-            self.blocking(&files, time, |history, files, _| {
-                let changed = history.incidents().take_changed();
-                if let Some(incidents) = changed {
-                    files.save_incidents(&incidents);
-                }
-            })
-            .await;
-
-            if time.0 / MINUTE_MILLIS + 1 < minute {
-                self.blocking(&files, time, Self::restart).await;
-            }
-
-            if time.0 / MINUTE_MILLIS != minute {
-                minute = time.0 / MINUTE_MILLIS;
-
-                self.blocking(&files, time, |history, files, now| {
-                    let calls = std::mem::take(&mut *history.recent_calls());
-                    let periods = history.traffic().close_minute(calls, now);
-                    files.append_traffic(&periods, now);
-                    history.rates().expire(now);
-                    history.demand().expire(now);
-                    history.failovers().expire(now);
-                    history.links().expire(now);
-                })
-                .await;
-            }
-        }
+    /// The recorded bytes between clusters.
+    pub(crate) fn transfers(&self) -> MutexGuard<'_, TransferHistory> {
+        lock(&self.0.transfers)
     }
+}
 
-    /// Drops what lies in the future after the clusterset's clock has stepped back.
-    fn restart(&self, files: &HistoryFiles, now: UnixMillis) {
-        *self.links() = LinkHistory::default();
-        *self.rates() = RateWindows::default();
-        *self.demand() = DemandWindows::default();
-        *self.failovers() = Failovers::default();
-        self.error_watches().clear();
-
-        let mut traffic = TrafficHistory::default();
-        traffic.restore(files.load_traffic(now));
-        *self.traffic() = traffic;
-    }
-
-    async fn blocking(
-        &self,
-        files: &HistoryFiles,
-        now: UnixMillis,
-        work: impl FnOnce(&Self, &HistoryFiles, UnixMillis) + Send + 'static,
-    ) {
-        let history = self.clone();
-        let files = files.clone();
-        // Fails only if the work panicked, which is logged.
-        let _ = tokio::task::spawn_blocking(move || work(&history, &files, now)).await;
-    }
+fn lock<T>(part: &Mutex<T>) -> MutexGuard<'_, T> {
+    part.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Appends an item. The capacity grows in small steps instead of doubling, because thousands of

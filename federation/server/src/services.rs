@@ -16,6 +16,7 @@ mod login;
 mod measure;
 mod membership;
 mod ownership;
+mod past;
 mod publish;
 mod relationships;
 mod renew;

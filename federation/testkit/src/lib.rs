@@ -18,6 +18,7 @@
 
 mod accept_all;
 pub mod addresses;
+pub mod browser;
 pub mod ca;
 pub mod certificate_table;
 pub mod certificates;

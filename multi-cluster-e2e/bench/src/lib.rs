@@ -14,6 +14,7 @@ pub mod ingress;
 pub mod kubernetes;
 mod lab;
 pub mod machine;
+pub mod measurements;
 pub mod node;
 pub mod plan;
 pub mod probe;

@@ -9,8 +9,8 @@ use clap::{Parser, Subcommand, ValueEnum};
 use multi_cluster_e2e_bench::bench_result::BenchResult;
 use multi_cluster_e2e_bench::kubernetes::{self, Options};
 use multi_cluster_e2e_bench::{
-    bench_result, dns, envoy, failover, gateway, growth, idle, ingress, machine, node, plan,
-    propagation, raft, scale, sidecars, trust, wan,
+    bench_result, dns, envoy, failover, gateway, growth, idle, ingress, machine, measurements,
+    node, plan, propagation, raft, scale, sidecars, trust, wan,
 };
 
 /// Many objects are allocated on one thread and freed on another, for which the allocator of glibc
@@ -53,6 +53,7 @@ Examples:
   isthmus-bench growth --part ambient   CPU time for one change with 5,000 and 50,000 pods, and with 1,000 nodes
   isthmus-bench ingress --routes 1000   time until a new HTTPRoute responds
   isthmus-bench trust -n 10000          certificates and handshakes, compared with rcgen and rustls
+  isthmus-bench measurements            time until figures and problems follow a change of a link
   isthmus-bench idle --seconds 20       CPU and memory usage of an idle lab
 
 Use a release build: cargo build --release --workspace, then target/release/isthmus-bench.";
@@ -245,6 +246,8 @@ enum Benchmark {
         #[arg(short = 'n', long, default_value_t = 10_000)]
         samples: u32,
     },
+    /// How fast and how exactly the figures and problems follow what links and clients do.
+    Measurements(measurements::Options),
     /// CPU and memory usage of an idle lab.
     Idle {
         /// Duration in seconds.
@@ -382,6 +385,7 @@ fn run(arguments: &Arguments) -> anyhow::Result<()> {
             Benchmark::Growth(options) => growth::measure(options).await,
             &Benchmark::Ingress { routes, samples } => ingress::measure(routes, samples).await,
             Benchmark::Trust { samples } => trust::measure(*samples),
+            Benchmark::Measurements(options) => measurements::measure(options).await,
             Benchmark::Idle { seconds } => idle::measure(*seconds).await,
         }
     })?;

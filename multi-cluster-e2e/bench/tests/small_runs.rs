@@ -153,6 +153,11 @@ fn idle() -> anyhow::Result<()> {
 }
 
 #[test]
+fn measurements() -> anyhow::Result<()> {
+    run(&["measurements", "--case", "slow"])
+}
+
+#[test]
 fn gateway() -> anyhow::Result<()> {
     run(&["gateway", "--rounds", "1", "--seconds", "1", "--idle", "10"])
 }

@@ -7,7 +7,7 @@ import pytest
 
 from support.callers import LOCAL, LOCAL_PLAIN, REMOTE, REMOTE_PLAIN
 from support.lab import MESHED, PLAIN, Json, applied, host, wait_for, wait_ready
-from support.observability import IMPORTED, STORE, edges, get, send, sums
+from support.observability import IMPORTED, STORE, clients_of, edges, get, send, sums
 from support.resources import resource, server
 from workload import HTTP
 
@@ -36,14 +36,13 @@ def test_requests_are_counted_exactly() -> None:
             wait_for(partial(sums, metric + selector, "reporter", "source_cluster", "response_code"), expected)
 
         def served() -> dict[str, tuple[int, int, str]]:
-            traffic = {client: edge for (client, to), edge in edges("--range=1h").items() if to == f"{name}@west"}
-            return {client: (edge["total"], edge["failed_share"], edge["security"]) for client, edge in traffic.items()}
+            return {client: (edge["total"], edge["failed_share"], edge["security"]) for client, edge in clients_of(name).items()}
 
         send(LOCAL_PLAIN, host(name), 200, 30)
         send(REMOTE_PLAIN, imported, 200, 20)
         # The graph also counts the first connections.
-        meshed = {f"client@{cluster}": (1001, 100_000 // 1001, "mtls") for cluster in ("east", "west")}
-        wait_for(served, meshed | {"@": (30, 0, "plaintext"), "@east": (21, 0, "gateway")})
+        meshed = {f"{MESHED}/client@{cluster}": (1001, 100_000 // 1001, "mtls") for cluster in ("east", "west")}
+        wait_for(served, meshed | {"/@": (30, 0, "plaintext"), f"{PLAIN}/client@east": (21, 0, "gateway")})
 
 
 def test_east_west_gateways_count_for_pods_without_a_sidecar() -> None:
@@ -58,8 +57,8 @@ def test_east_west_gateways_count_for_pods_without_a_sidecar() -> None:
             expected = {(reporter, client): value for reporter in ("source", "destination") for client in ("client", "unknown")}
             wait_for(partial(sums, f"istio_tcp_{metric}_total{selector}", "reporter", "source_workload"), expected)
         wait_for(
-            lambda: {client: edge["security"] for (client, to), edge in edges("--range=1h").items() if to == f"{name}@west"},
-            {"client@east": "gateway", "@east": "gateway"},
+            lambda: {client: edge["security"] for client, edge in clients_of(name).items()},
+            {f"{MESHED}/client@east": "gateway", f"{PLAIN}/client@east": "gateway"},
         )
 
 

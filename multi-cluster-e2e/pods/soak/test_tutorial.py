@@ -26,7 +26,7 @@ VARYING = re.compile(
     r"|\d[\d.]* (µs|ms|s|min|days|B|kB|MB)\b"
 )
 # These commands change nothing. The page tells the reader to repeat them until a change has arrived.
-REPEATABLE = re.compile(r"exec client -- curl |^isthmus (explain|latency|traffic)\b")
+REPEATABLE = re.compile(r"exec client -- curl |^isthmus (explain|incidents|latency|traffic)\b")
 REPEAT_SECONDS = 90
 
 

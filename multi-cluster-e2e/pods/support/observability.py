@@ -35,6 +35,13 @@ def edges(*flags: str) -> dict[tuple[str, str], Json]:
     return {("{name}@{cluster}".format(**row["client"]), "{name}@{cluster}".format(**row)): row["inbound"] for row in rows}
 
 
+def clients_of(server: str) -> dict[str, Json]:
+    """The traffic of the last hour to a server in west. The clients are written as `namespace/name@cluster`."""
+    rows = json.loads(run("isthmus", "top", "--edges", "--output=json", "--range=1h").stdout)["rows"]
+    served = [row for row in rows if (row["name"], row["cluster"]) == (server, "west")]
+    return {"{namespace}/{name}@{cluster}".format(**row["client"]): row["inbound"] for row in served}
+
+
 def scrape(cluster: str, selector: str) -> str:
     """The pages of pods, as Prometheus finds them by their annotations."""
     pods = json.loads(kubectl("-n", MESHED, "get", "pods", "-l", selector, "-o", "json", cluster=cluster))["items"]

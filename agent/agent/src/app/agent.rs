@@ -110,6 +110,7 @@ impl Agent {
         } = self.listeners;
         let probes = local_api.probes();
         let traffic = local_api.traffic();
+        let dns_table = self.planner.dns_table.clone();
 
         tasks.spawn("admin", admin.run(drain.clone()));
         tasks.spawn("source", self.source.run(drain.clone()));
@@ -174,6 +175,7 @@ impl Agent {
             delaying_rotation: rollout.delaying,
             probes,
             traffic,
+            dns: dns_table,
             replicas,
             reports,
         };

@@ -5,15 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use agent_dns::SharedTable;
 use agent_xds::status::Nodes;
 use agent_xds::{NodeStatus, TrafficCollector};
-use federation_health::FailureKind;
+use federation_health::diagnostics::MAX_NOTES;
 use federation_health::measurements::{GatewayState, Measurements, ProxyState};
+use federation_health::{Diagnostics, FailureKind};
 use federation_kit::build_info;
 use federation_kit::channel::wait_until;
 use federation_kit::drain::DrainWatcher;
 use federation_model::certificate_kind::{EarliestEnds, keep_earliest};
-use federation_model::traffic::TrafficReport;
+use federation_model::traffic::{TrafficKey, TrafficReport, TrafficStats};
 use federation_model::{CertificateKind, DrainScope, FailoverInputs, Link, UnixMillis};
 use tokio::sync::mpsc::error::SendTimeoutError;
 use tokio::sync::{mpsc, watch};
@@ -29,6 +31,9 @@ use crate::status::failures::LastingFailures;
 
 /// Report interval without changes.
 const INTERVAL: Duration = Duration::from_secs(5);
+/// The report after a change of the failures still has traffic from before the change. The next one
+/// follows after this time, which includes a report of each gateway.
+const FOLLOW_UP_INTERVAL: Duration = Duration::from_millis(1_200);
 /// A change of the demand is reported at most this often.
 const DEMAND_INTERVAL: Duration = Duration::from_secs(1);
 /// How long changes are collected before they are reported.
@@ -45,6 +50,7 @@ pub(super) struct Measuring {
     pub(super) delaying_rotation: watch::Receiver<BTreeSet<String>>,
     pub(super) probes: Probes,
     pub(super) traffic: TrafficCollector,
+    pub(super) dns: SharedTable,
     pub(super) replicas: Option<Replicas>,
     pub(super) reports: mpsc::Sender<Measurements>,
 }
@@ -59,6 +65,7 @@ impl Measuring {
         let mut load = self.status.loads.subscribe();
         let mut demand = Arc::default();
         let mut emptied = BTreeMap::new();
+        let mut interval = INTERVAL;
 
         loop {
             let demand_changed = async {
@@ -69,12 +76,13 @@ impl Measuring {
                 connections(statuses) != connected || emptied_drains(statuses) != emptied
             };
 
+            let due = last + std::mem::replace(&mut interval, INTERVAL);
             tokio::select! {
-                () = sleep_until(last + INTERVAL) => {}
+                () = sleep_until(due) => {}
                 Ok(()) = self.status.failover_inputs.changed() => {}
                 () = self.status.gateways.wait_for(have_gateways_changed) => {}
                 () = demand_changed => {}
-                () = self.traffic.failures_changed() => {}
+                () = self.traffic.failures_changed() => interval = FOLLOW_UP_INTERVAL,
                 () = drain.wait() => return,
             }
 
@@ -183,10 +191,7 @@ impl Measuring {
             gateways: gateway_states(statuses),
             envoys: u32::try_from(nodes.len()).unwrap_or(u32::MAX),
             failing_targets: self.traffic.failing_targets(),
-            traffic: TrafficReport {
-                interval_ms,
-                ..self.traffic.take()
-            },
+            traffic: self.take_traffic(interval_ms),
             proxies: proxy_states(nodes, &self.delaying_rotation.borrow()),
             policy_problems: policy_problems(&self.status),
             failures: failures.update(present, now),
@@ -203,8 +208,29 @@ impl Measuring {
             drained_connections: drained_connections(statuses),
             certificates: self.certificates(statuses),
             clock_offset_ms: self.clock_offset_ms(),
-            diagnostics: self.status.diagnostics(),
+            diagnostics: Diagnostics {
+                denials: self.traffic.denials().into_iter().take(MAX_NOTES).collect(),
+                ..self.status.diagnostics()
+            },
         }
+    }
+
+    fn take_traffic(&self, interval_ms: u32) -> TrafficReport {
+        let mut report = self.traffic.take();
+        report.interval_ms = interval_ms;
+
+        for (service, unresolved) in self.dns.take_queries_for_removed() {
+            let key = TrafficKey {
+                import: Some((service, None)),
+                edge: None,
+            };
+            let stats = TrafficStats {
+                unresolved,
+                ..TrafficStats::default()
+            };
+            report.record(&key, &stats);
+        }
+        report
     }
 }
 

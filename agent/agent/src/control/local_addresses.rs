@@ -1,13 +1,15 @@
 //! The gRPC service `isthmus.gateway.v1.LocalAddresses`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use agent_api::gateway::local_addresses_server::LocalAddresses;
-use agent_api::gateway::{AddressChanges, LocalAddressesRequest};
+use agent_api::gateway::{AddressChanges, LocalAddressesRequest, PodAddress};
 use agent_kubernetes::Client;
 use agent_kubernetes::local_addresses::{self, AddressIndex};
+use federation_model::edge::WorkloadId;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, future, stream};
 use ipnet::IpNet;
@@ -21,7 +23,7 @@ use super::authorizer::AuthorizedCall;
 /// Each message compares all addresses, so the changes of a rollout share messages.
 const MIN_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Tells the east-west gateways which addresses may use imports.
+/// Tells the east-west gateways which addresses may use imports, and their workloads.
 #[derive(Clone)]
 pub(super) struct LocalAddressService {
     client: Client,
@@ -71,6 +73,7 @@ impl LocalAddresses for LocalAddressService {
         let watch = Watch {
             index,
             sent: BTreeSet::new(),
+            sent_workloads: BTreeMap::new(),
             not_before: Instant::now(),
         };
         let changes = stream::unfold(watch, Watch::next).map(Ok);
@@ -87,6 +90,7 @@ impl LocalAddresses for LocalAddressService {
 struct Watch {
     index: watch::Receiver<AddressIndex>,
     sent: BTreeSet<IpNet>,
+    sent_workloads: BTreeMap<IpAddr, WorkloadId>,
     not_before: Instant,
 }
 
@@ -96,16 +100,51 @@ impl Watch {
         self.index.changed().await.ok()?;
         self.not_before = Instant::now() + MIN_INTERVAL;
 
-        let ranges = self.index.borrow_and_update().ranges();
-        let changes = ranges.as_ref().map(|ranges| AddressChanges {
+        let index = self.index.borrow_and_update();
+        let ranges = index.ranges();
+        let workloads = index.workloads();
+        drop(index);
+
+        let Some(ranges) = ranges else {
+            self.sent.clear();
+            self.sent_workloads.clear();
+            return Some((AddressChanges::default(), self));
+        };
+
+        let changes = AddressChanges {
             is_complete: true,
             added: ranges
                 .difference(&self.sent)
                 .map(IpNet::to_string)
                 .collect(),
-            removed: self.sent.difference(ranges).map(IpNet::to_string).collect(),
-        });
-        self.sent = ranges.unwrap_or_default();
-        Some((changes.unwrap_or_default(), self))
+            removed: self
+                .sent
+                .difference(&ranges)
+                .map(IpNet::to_string)
+                .collect(),
+            workloads: workload_changes(&self.sent_workloads, &workloads),
+        };
+
+        self.sent = ranges;
+        self.sent_workloads = workloads;
+        Some((changes, self))
     }
+}
+
+fn workload_changes(
+    before: &BTreeMap<IpAddr, WorkloadId>,
+    now: &BTreeMap<IpAddr, WorkloadId>,
+) -> Vec<PodAddress> {
+    let unknown = WorkloadId::default();
+    let changed = now.iter().filter(|(ip, it)| before.get(ip) != Some(it));
+    let removed = before.keys().filter(|ip| !now.contains_key(ip));
+
+    changed
+        .chain(removed.map(|address| (address, &unknown)))
+        .map(|(address, workload)| PodAddress {
+            address: address.to_string(),
+            namespace: workload.namespace.as_str().to_owned(),
+            workload: workload.name.as_str().to_owned(),
+        })
+        .collect()
 }

@@ -21,6 +21,8 @@ use super::link_traffic::{LinkTraffic, PeerCounters};
 
 /// A report expires after this time. Gateways send one after each round of probes.
 const REPORT_LIFETIME: Duration = Duration::from_secs(60);
+/// From this age, the reports of other gateways replace a report: its gateway has probably stopped.
+const OVERDUE_AFTER: Duration = Duration::from_secs(8);
 /// Number of failed probes that a gateway needs to report a cluster that it has never reached. Its
 /// first probes know no round-trip time, so one lost packet can fail them.
 const MIN_FIRST_FAILURES: u64 = 3;
@@ -161,25 +163,40 @@ pub fn next_expiry(reports: &ProbeReports, now: Instant) -> Option<Instant> {
         .min()
 }
 
-/// The best measurement of each cluster in the current reports: reachable before unreachable,
-/// without a relay before with one, then the lowest round-trip time.
+/// The best measurement of each cluster in the current reports.
 pub fn best_measurements(
     reports: &ProbeReports,
     now: Instant,
 ) -> BTreeMap<ClusterId, LinkMeasurement> {
-    let mut best: BTreeMap<ClusterId, LinkMeasurement> = BTreeMap::new();
-    let rank = |link: &LinkMeasurement| {
-        let round_trip = link
-            .round_trip
-            .map_or(Duration::MAX, |percentiles| percentiles.p50);
-        (!link.reachable, !link.relays.is_empty(), round_trip)
+    best_reports(reports, now)
+        .into_iter()
+        .map(|(cluster, (_, link))| (cluster.clone(), link.clone()))
+        .collect()
+}
+
+/// For each cluster: reachable before unreachable, without a relay before with one, recent before
+/// overdue, then the lowest round-trip time.
+fn best_reports(
+    reports: &ProbeReports,
+    now: Instant,
+) -> BTreeMap<&ClusterId, (&ProbeReport, &LinkMeasurement)> {
+    let rank = |report: &ProbeReport, link: &LinkMeasurement| {
+        let is_overdue = now.saturating_duration_since(report.received_at) > OVERDUE_AFTER;
+        let round_trip = link.round_trip.map_or(Duration::MAX, |it| it.p50);
+        (
+            !link.reachable,
+            !link.relays.is_empty(),
+            is_overdue,
+            round_trip,
+        )
     };
 
+    let mut best = BTreeMap::new();
     for report in reports.values().filter(|report| report.is_current(now)) {
         for (cluster, link) in &report.clusters {
-            match best.get(cluster) {
-                Some(known) if rank(known) <= rank(link) => {}
-                _ => drop(best.insert(cluster.clone(), link.clone())),
+            let known = best.entry(cluster).or_insert((report, link));
+            if rank(report, link) < rank(known.0, known.1) {
+                *known = (report, link);
             }
         }
     }
@@ -199,43 +216,39 @@ pub fn unreachable_gateways(reports: &ProbeReports, now: Instant) -> Unreachable
 /// The best measurements and the probes of all gateways, for the servers.
 pub fn link_samples(all: &Probes, now: Instant) -> BTreeMap<ClusterId, LinkSample> {
     let reports = &all.reports.borrow();
-
     let micros = |time: Duration| u32::try_from(time.as_micros()).unwrap_or(u32::MAX);
-    let sample = |(cluster, link): (ClusterId, LinkMeasurement)| {
-        let totals = reports
-            .values()
-            .filter_map(|report| report.totals.get(&cluster));
 
-        let sum = |index: usize| {
-            totals
-                .clone()
-                .filter_map(|total| total.get(index))
-                .fold(0_u64, |sum, n| sum.saturating_add(*n))
+    let mut samples = BTreeMap::new();
+    for (cluster, (report, link)) in best_reports(reports, now) {
+        let mut sample = LinkSample {
+            reachable: link.reachable,
+            round_trip_micros: link
+                .round_trip
+                .map(|Percentiles { p50, p90, p99 }| [p50, p90, p99].map(micros)),
+            loss_percent: link.loss_percent,
+            last_minute: all.traffic.last_minute(cluster),
+            ..LinkSample::default()
         };
 
-        let round_trip_micros = link
-            .round_trip
-            .map(|Percentiles { p50, p90, p99 }| [p50, p90, p99].map(micros));
-        let probes = sum(0);
-        let lost = sum(1);
-        let last_minute = all.traffic.last_minute(&cluster);
+        if let Some(probed) = report
+            .message
+            .iter()
+            .find(|it| it.cluster == cluster.as_str())
+        {
+            let report_age = now.saturating_duration_since(report.received_at);
+            let report_age_ms = micros(report_age) / 1_000;
+            sample.min_micros = Some(probed.min_micros).filter(|micros| *micros > 0);
+            sample.age_ms = probed.age_millis.map(|ms| ms.saturating_add(report_age_ms));
+        }
 
-        (
-            cluster,
-            LinkSample {
-                reachable: link.reachable,
-                round_trip_micros,
-                probes,
-                lost,
-                last_minute,
-            },
-        )
-    };
+        for [probes, lost] in reports.values().filter_map(|it| it.totals.get(cluster)) {
+            sample.probes = sample.probes.saturating_add(*probes);
+            sample.lost = sample.lost.saturating_add(*lost);
+        }
+        samples.insert(cluster.clone(), sample);
+    }
 
-    best_measurements(reports, now)
-        .into_iter()
-        .map(sample)
-        .collect()
+    samples
 }
 
 /// Gateways that do not count their probes report zero failures, and are believed.

@@ -8,6 +8,7 @@ use agent_api::gateway_config::drains::connections_from_wire;
 use agent_xds::config::PublishedIr;
 use agent_xds::demand::{PROXY_INTERVAL, Reporter};
 use agent_xds::{MeshReceiver, TrafficCollector};
+use federation_api::convert::diagnostics::denials_from_wire;
 use federation_kit::grpc::{LocalPeer, TlsPeer};
 use federation_model::CaId;
 use federation_model::traffic::TrafficReport;
@@ -277,7 +278,9 @@ impl GatewayControl for GatewayControlService {
         );
 
         let name = &format!("{peer:?}");
-        let report = TrafficReport::try_from(request.into_inner())
+        let mut request = request.into_inner();
+        let denials = denials_from_wire(std::mem::take(&mut request.denials));
+        let report = TrafficReport::try_from(request)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         let traffic = &self.reports.traffic;
 
@@ -291,6 +294,7 @@ impl GatewayControl for GatewayControlService {
         );
 
         traffic.add(&report);
+        traffic.add_denials(denials);
         Ok(Response::new(wire::CalledResponse {}))
     }
 }

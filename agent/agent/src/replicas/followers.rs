@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use federation_health::diagnostics::MAX_NOTES;
 use federation_health::measurements::{AgentReplica, MAX_AGENTS, Measurements};
 use federation_model::Revision;
 use federation_model::certificate_kind::keep_earliest;
@@ -120,6 +121,17 @@ impl Followers {
                     let all = merged.failures.entry(*kind).or_default();
                     *all = report_limits::causes(all.iter().chain(causes).cloned());
                 }
+
+                let denials = &mut merged.diagnostics.denials;
+                let room = MAX_NOTES.saturating_sub(denials.len());
+                denials.extend(
+                    measurements
+                        .diagnostics
+                        .denials
+                        .clone()
+                        .into_iter()
+                        .take(room),
+                );
 
                 for (kind, lifetime) in &measurements.certificates {
                     keep_earliest(&mut merged.certificates, *kind, *lifetime);

@@ -12,6 +12,7 @@ use federation_model::policy::Scope;
 use federation_model::{Namespace, ServiceId};
 
 use super::StatusPage;
+use super::export_notes::export_notes;
 use crate::report_limits;
 
 impl StatusPage {
@@ -28,6 +29,8 @@ impl StatusPage {
             missing_namespaces: self.missing_namespaces(&source.objects),
             target_ports: self.target_ports(),
             ca_issuer: Some(self.ca_issuer()),
+            export_notes: export_notes(&Arc::clone(&self.local.borrow()), &source.objects),
+            ..Diagnostics::default()
         }
     }
 

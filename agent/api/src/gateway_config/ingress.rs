@@ -51,6 +51,8 @@ impl TryFrom<wire::IngressRoute> for (ServicePortId, ExportedPort) {
         let clients = ClientRules {
             deny: field::list("deny", from.deny, usize::MAX, clients::rule)?,
             allow: field::list("allow", from.allow, usize::MAX, allow)?,
+            deny_policies: from.deny_policies,
+            allow_policies: from.allow_policies,
         };
 
         let endpoints = Arc::new(endpoints);
@@ -131,6 +133,8 @@ impl From<(&ServicePortId, &ExportedPort)> for wire::IngressRoute {
             affinity_seconds: route.affinity_seconds.map_or(0, NonZeroU32::get),
             proxy_protocol: route.proxy_protocol,
             subsets: route.subsets.iter().map(subset).collect(),
+            deny_policies: route.clients.deny_policies.clone(),
+            allow_policies: route.clients.allow_policies.clone(),
             deny: clients::rules(&route.clients.deny),
             allow: route
                 .clients

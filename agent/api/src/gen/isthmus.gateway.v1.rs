@@ -39,7 +39,7 @@ pub struct PutRecordResponse {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LocalAddressesRequest {}
 /// Changes of a list that is empty at the beginning of the stream.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AddressChanges {
     /// False: the agent has no current list. The gateway keeps its last list until a complete message replaces it.
     #[prost(bool, tag = "1")]
@@ -49,6 +49,20 @@ pub struct AddressChanges {
     pub added: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "3")]
     pub removed: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// New and changed workloads of pods.
+    #[prost(message, repeated, tag = "4")]
+    pub workloads: ::prost::alloc::vec::Vec<PodAddress>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PodAddress {
+    #[prost(string, tag = "1")]
+    pub address: ::prost::alloc::string::String,
+    /// Both are empty if no pod has the address any more.
+    #[prost(string, tag = "2")]
+    pub namespace: ::prost::alloc::string::String,
+    /// The pod's Deployment or other controller.
+    #[prost(string, tag = "3")]
+    pub workload: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IssueRequest {
@@ -255,6 +269,11 @@ pub struct IngressRoute {
     /// With `sticky`: how long a gateway remembers the endpoint of an idle client; 0: not at all.
     #[prost(uint32, tag = "14")]
     pub affinity_seconds: u32,
+    /// The AuthorizationPolicies (namespace/name) behind each entry of `deny`, and of `allow`. Only for logs and reports.
+    #[prost(string, repeated, tag = "15")]
+    pub deny_policies: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "16")]
+    pub allow_policies: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EndpointTraits {
@@ -468,7 +487,7 @@ pub struct ProbedCluster {
     /// Whether the last probe of any of its gateways succeeded.
     #[prost(bool, tag = "2")]
     pub answers: bool,
-    /// Round-trip times of recent probes to the nearest gateway; all zero if none has succeeded yet.
+    /// Recent round-trip times to the nearest gateway; all zero if none has succeeded yet.
     #[prost(uint32, tag = "3")]
     pub p50_micros: u32,
     #[prost(uint32, tag = "4")]
@@ -502,6 +521,11 @@ pub struct ProbedCluster {
     /// Many recent messages to the nearest gateway needed a retransmission.
     #[prost(bool, tag = "15")]
     pub is_lossy: bool,
+    /// The shortest recent round trip to the nearest gateway, and the time since the last one. Both are absent from earlier releases.
+    #[prost(uint32, tag = "16")]
+    pub min_micros: u32,
+    #[prost(uint32, optional, tag = "17")]
+    pub age_millis: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ProbedRelay {
@@ -530,6 +554,9 @@ pub struct CalledRequest {
     /// Those of the calls that no sidecar reports for the service graph.
     #[prost(message, repeated, tag = "2")]
     pub edges: ::prost::alloc::vec::Vec<::federation_api::federation::Edge>,
+    /// The connections from other clusters that a policy has denied.
+    #[prost(message, repeated, tag = "3")]
+    pub denials: ::prost::alloc::vec::Vec<::federation_api::federation::Denial>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CalledResponse {}

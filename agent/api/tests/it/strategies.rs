@@ -55,7 +55,12 @@ fn ingress_route() -> impl Strategy<Value = ExportedPort> {
         vec(client_rule(), 0..3),
         vec(vec(client_rule(), 0..3), 0..3),
     )
-        .prop_map(|(deny, allow)| ClientRules { deny, allow });
+        .prop_map(|(deny, allow)| ClientRules {
+            deny_policies: vec!["demo/deny".to_owned(); deny.len()],
+            allow_policies: vec!["demo/allow".to_owned(); allow.len()],
+            deny,
+            allow,
+        });
 
     (
         scope(),

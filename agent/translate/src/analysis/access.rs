@@ -13,6 +13,7 @@ use k8s_openapi::api::core::v1::Service;
 
 use super::root_namespace::selects_istio_gateway;
 use super::{Checker, list};
+use crate::exports::authorization::gateways_enforce;
 use crate::workloads::peer_authentication::PeerPolicies;
 
 /// Whether every request that matches `narrow` also matches `wide`.
@@ -54,7 +55,10 @@ impl Checker<'_> {
             return;
         };
 
-        self.selection(selector);
+        if !self.is_enforced_by_gateways(selector) {
+            self.selection(selector);
+        }
+
         for (index, rule) in policy.rules.iter().enumerate() {
             let field = FieldPath::of(&["spec", "rules"]).index(index);
             self.clients(&field, rule);
@@ -62,6 +66,14 @@ impl Checker<'_> {
             self.protocol(&field, rule, policy, selector);
             self.contradiction(&field, rule, policy, selector);
         }
+    }
+
+    /// Such a policy protects an export, also if no pod has a proxy.
+    fn is_enforced_by_gateways(&self, selector: &BTreeMap<String, String>) -> bool {
+        self.objects.exports.keys().any(|service| {
+            self.reaches(self.key, service.namespace.as_str())
+                && gateways_enforce(selector, self.objects, service)
+        })
     }
 
     /// Labels that no pod has.

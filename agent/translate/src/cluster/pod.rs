@@ -43,31 +43,29 @@ struct Owner {
 }
 
 impl Metadata {
-    /// The Deployment, Rollout, CronJob or other controller of the pod. Its name is part of
-    /// metrics, so it must outlast ReplicaSets and Jobs.
     fn workload(&self) -> Option<&str> {
-        let Owner { kind, name, .. } = self
-            .owner_references
-            .iter()
-            .find(|owner| owner.controller)?;
-
-        let is_generated = |suffix: &str| match kind.as_str() {
-            "ReplicaSet" => ["pod-template-hash", "rollouts-pod-template-hash"]
-                .iter()
-                .any(|label| self.labels.get(*label).is_some_and(|hash| hash == suffix)),
-            // The scheduled time, in minutes or seconds.
-            "Job" => {
-                (8..=10).contains(&suffix.len()) && suffix.bytes().all(|byte| byte.is_ascii_digit())
-            }
-            _ => false,
-        };
-
-        Some(
-            name.rsplit_once('-')
-                .filter(|(_, suffix)| is_generated(suffix))
-                .map_or(name, |(owner, _)| owner),
-        )
+        let owner = self.owner_references.iter().find(|it| it.controller)?;
+        Some(workload_name(&owner.kind, &owner.name, &self.labels))
     }
+}
+
+/// The Deployment, Rollout, CronJob or other workload of a pod with this controller and these
+/// labels. The name is part of metrics, so it must outlast ReplicaSets and Jobs.
+pub fn workload_name<'a>(kind: &str, name: &'a str, labels: &BTreeMap<String, String>) -> &'a str {
+    let is_generated = |suffix: &str| match kind {
+        "ReplicaSet" => ["pod-template-hash", "rollouts-pod-template-hash"]
+            .iter()
+            .any(|label| labels.get(*label).is_some_and(|hash| hash == suffix)),
+        // The scheduled time, in minutes or seconds.
+        "Job" => {
+            (8..=10).contains(&suffix.len()) && suffix.bytes().all(|byte| byte.is_ascii_digit())
+        }
+        _ => false,
+    };
+
+    name.rsplit_once('-')
+        .filter(|(_, suffix)| is_generated(suffix))
+        .map_or(name, |(owner, _)| owner)
 }
 
 #[derive(Default, Deserialize)]

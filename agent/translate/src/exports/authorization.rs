@@ -95,9 +95,7 @@ fn candidate_groups<'a>(
     own: &LocalExport,
     pods: &[&'a Workload],
 ) -> Vec<Vec<Candidate<'a>>> {
-    let mut labels = selector(objects, &own.source).clone();
-    labels.extend([export_label(&own.source)]);
-
+    let labels = known_labels(objects, &own.source);
     let local = candidates(policies.in_scope(&policies.rules, &id.namespace), &labels);
     let shared = candidates(policies.shared_in(&id.namespace), &labels);
     let mut groups = vec![local, shared];
@@ -147,9 +145,11 @@ fn port_rules(
 
     gateway.ports.extend(service_ports(own, source, number));
     rules.push(gateway.rules(attached));
-    for ClientRules { deny, allow } in rules {
-        all.deny.extend(deny);
-        all.allow.extend(allow);
+    for part in rules {
+        all.deny.extend(part.deny);
+        all.deny_policies.extend(part.deny_policies);
+        all.allow.extend(part.allow);
+        all.allow_policies.extend(part.allow_policies);
     }
 
     all
@@ -193,20 +193,11 @@ fn candidates<'a>(
             return None;
         };
 
-        let contradicts =
-            |(key, value): (&String, &String)| known.get(key).is_some_and(|own| own != value);
-        let is_relevant = policy.can_deny();
-        let is_certain = matches_labels(selector, known);
-
-        // A policy for an ingress gateway in a root namespace would otherwise close the exports of
-        // all namespaces.
-        let is_for_ingress = !is_certain && selects_gateways(selector);
-
-        if is_relevant && !is_for_ingress && !selector.iter().any(contradicts) {
+        if policy.can_deny() && may_select(selector, known) {
             Some(Candidate {
                 name: format!("{namespace}/{name}"),
                 policy,
-                is_certain,
+                is_certain: matches_labels(selector, known),
             })
         } else {
             None
@@ -214,6 +205,33 @@ fn candidates<'a>(
     });
 
     candidates.collect()
+}
+
+/// Whether the east-west gateways enforce a policy with this selector for the export of `service`.
+pub(crate) fn gateways_enforce(
+    policy_selector: &BTreeMap<String, String>,
+    objects: &LocalObjects,
+    service: &ServiceId,
+) -> bool {
+    may_select(policy_selector, &known_labels(objects, service))
+}
+
+/// The labels that all pods of an exported Service have.
+fn known_labels(objects: &LocalObjects, service: &ServiceId) -> BTreeMap<String, String> {
+    let mut labels = selector(objects, service).clone();
+    labels.extend([export_label(service)]);
+    labels
+}
+
+fn may_select(selector: &BTreeMap<String, String>, known: &BTreeMap<String, String>) -> bool {
+    let contradicts =
+        |(key, value): (&String, &String)| known.get(key).is_some_and(|own| own != value);
+
+    // A policy for an ingress gateway in a root namespace would otherwise close the exports of all
+    // namespaces.
+    let is_for_ingress = !matches_labels(selector, known) && selects_gateways(selector);
+
+    !is_for_ingress && !selector.iter().any(contradicts)
 }
 
 /// The policies whose `targetRefs` name the Service, or another Service of its pods. Of those for
@@ -269,9 +287,9 @@ struct Gateway<'a> {
 
 impl Gateway<'_> {
     fn rules(&mut self, candidates: &[Candidate<'_>]) -> ClientRules {
-        let mut certain = None;
-        let mut others = Vec::new();
-        let mut deny = Vec::new();
+        let mut result = ClientRules::default();
+        let mut certain = Vec::new();
+        let mut certain_names = Vec::new();
 
         for Candidate {
             name,
@@ -287,9 +305,18 @@ impl Gateway<'_> {
             let rules: Vec<ClientRule> = rules.collect();
 
             match (grants, is_certain) {
-                (false, _) => deny.extend(rules),
-                (true, true) => certain.get_or_insert_with(Vec::new).extend(rules),
-                (true, false) => others.push(rules),
+                (false, _) => {
+                    result.deny.extend(rules);
+                    result.deny_policies.resize(result.deny.len(), name.clone());
+                }
+                (true, true) => {
+                    certain.extend(rules);
+                    certain_names.push(name.as_str());
+                }
+                (true, false) => {
+                    result.allow.push(rules);
+                    result.allow_policies.push(name.clone());
+                }
             }
 
             if matches!(policy.action, PolicyAction::Custom(_)) {
@@ -298,8 +325,11 @@ impl Gateway<'_> {
         }
 
         // A client that these allow is allowed with and without the others.
-        let allow = certain.map_or(others, |certain| vec![certain]);
-        ClientRules { deny, allow }
+        if !certain_names.is_empty() {
+            result.allow = vec![certain];
+            result.allow_policies = vec![certain_names.join(", ")];
+        }
+        result
     }
 
     /// One rule for each entry of `from`.

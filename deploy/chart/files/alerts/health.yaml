@@ -20,7 +20,7 @@ groups:
       - alert: IsthmusDegraded
         expr: |
           max by (problem, cluster) (
-            isthmus_problems{severity="warning", problem!~"none|no_spare|server_silent|certificate_ending"}
+            isthmus_problems{severity="warning", problem!~"none|no_spare|server_silent|certificate_ending|link_slow"}
           ) > 0
         for: 5m
         labels: {severity: warning}
@@ -29,4 +29,15 @@ groups:
           description: >-
             The federation servers have reported the problem {{ $labels.problem }} for five minutes. Run `isthmus check` to see the
             affected services and the next step.
+          runbook: docs/runbooks/problems.md
+
+      - alert: IsthmusLinkSlow
+        expr: max by (from, to) (isthmus_slow_link_round_trip_seconds)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The link between {{ $labels.from }} and {{ $labels.to }} is slow
+          description: >-
+            A round trip takes {{ $value | humanizeDuration }}, which is far more than usual. The network is slow, not the services.
+            Run `isthmus incidents --since 1h` to see the affected clients.
           runbook: docs/runbooks/problems.md

@@ -14,20 +14,28 @@ const LOSSY_FROM: usize = 8;
 const SUSPECTED_ABOVE: usize = 2;
 /// Number of late pings at which it is clean again.
 const CLEAN_UP_TO: usize = 1;
+/// Number of consecutive timely pings from which the pings of a lossy path become more frequent.
+const ENDING_FROM: usize = 6;
 
 /// What the recent pings say about a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Loss {
-    Low,
-    /// More pings would decide it.
-    Suspected,
-    Lasting,
+pub struct Loss {
+    pub is_lasting: bool,
+    /// Whether more pings could change the verdict soon.
+    pub is_in_doubt: bool,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct LossDetector {
-    recent: VecDeque<Duration>,
+    recent: VecDeque<Ping>,
     is_lossy: bool,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Ping {
+    round_trip: Duration,
+    /// Decided at its arrival, so that a path that becomes shorter makes no earlier ping late.
+    is_late: bool,
 }
 
 impl LossDetector {
@@ -35,32 +43,56 @@ impl LossDetector {
         if self.recent.len() == WINDOW {
             self.recent.pop_front();
         }
-        self.recent.push_back(round_trip);
 
-        let fastest = self.recent.iter().copied().fold(round_trip, Duration::min);
-        let is_late = |sample: &&Duration| **sample >= fastest + RETRANSMISSION;
-        let late = self.recent.iter().filter(is_late).count();
-        // If all of the last pings are late, the path has become longer.
-        let is_longer = self
-            .recent
-            .iter()
-            .rev()
-            .take(LOSSY_FROM)
-            .all(|it| is_late(&it));
+        let is_late = self.push(round_trip);
+        if self.count_last(|ping| ping.is_late) >= LOSSY_FROM {
+            self.restart_with_longer_path();
+        }
 
-        if late <= CLEAN_UP_TO {
-            self.is_lossy = false;
-        } else if late >= LOSSY_FROM && !is_longer {
+        // Only a timely ping shows that the late ones before it were lost, and not on a longer path.
+        let late = self.recent.iter().filter(|ping| ping.is_late).count();
+        if late >= LOSSY_FROM && !is_late {
             self.is_lossy = true;
+        } else if late <= CLEAN_UP_TO && self.recent.len() == WINDOW {
+            self.is_lossy = false;
         }
 
-        if self.is_lossy {
-            Loss::Lasting
-        } else if late > SUSPECTED_ABOVE && !is_longer {
-            Loss::Suspected
+        let is_in_doubt = if self.is_lossy {
+            self.count_last(|ping| !ping.is_late) >= ENDING_FROM
         } else {
-            Loss::Low
+            late > SUSPECTED_ABOVE
+        };
+
+        Loss {
+            is_lasting: self.is_lossy,
+            is_in_doubt,
         }
+    }
+
+    /// Returns whether the ping is late.
+    fn push(&mut self, round_trip: Duration) -> bool {
+        let fastest = self.recent.iter().map(|ping| ping.round_trip).min();
+        let is_late = fastest.is_some_and(|fastest| round_trip >= fastest + RETRANSMISSION);
+
+        self.recent.push_back(Ping {
+            round_trip,
+            is_late,
+        });
+        is_late
+    }
+
+    /// Keeps only the last pings, and compares them with each other.
+    fn restart_with_longer_path(&mut self) {
+        let before = std::mem::take(&mut self.recent);
+        for ping in before.iter().skip(before.len().saturating_sub(LOSSY_FROM)) {
+            self.push(ping.round_trip);
+        }
+    }
+
+    /// The number of consecutive pings at the end that meet a condition.
+    fn count_last(&self, condition: impl Fn(&Ping) -> bool) -> usize {
+        let latest_first = self.recent.iter().rev();
+        latest_first.take_while(|ping| condition(ping)).count()
     }
 }
 
@@ -71,7 +103,7 @@ mod tests {
     /// Whether the path is lossy after each ping.
     fn verdicts(millis: impl IntoIterator<Item = u64>) -> Vec<bool> {
         let mut detector = LossDetector::default();
-        let record = |millis| detector.record(Duration::from_millis(millis)) == Loss::Lasting;
+        let record = |millis| detector.record(Duration::from_millis(millis)).is_lasting;
 
         millis.into_iter().map(record).collect()
     }
@@ -81,7 +113,7 @@ mod tests {
         let lossy = [20, 240].repeat(12);
         let verdicts = verdicts(lossy.into_iter().chain([20; WINDOW]));
 
-        assert_eq!(verdicts.iter().position(|is_lossy| *is_lossy), Some(15));
+        assert_eq!(verdicts.iter().position(|is_lossy| *is_lossy), Some(16));
         assert_eq!(verdicts.iter().rposition(|is_lossy| *is_lossy), Some(44));
     }
 
@@ -89,5 +121,34 @@ mod tests {
     fn rare_losses_and_a_longer_path_do_not_count() {
         assert!(!verdicts([20, 20, 20, 20, 240].repeat(20)).contains(&true));
         assert!(!verdicts([20; WINDOW].into_iter().chain([320; 2 * WINDOW])).contains(&true));
+    }
+
+    #[test]
+    fn change_of_the_path_is_no_loss() {
+        let shorter = [380; WINDOW].into_iter().chain([30; 2 * WINDOW]);
+        assert!(!verdicts(shorter).contains(&true));
+
+        let longer_after_losses = [30, 30, 250, 30, 250, 30]
+            .into_iter()
+            .chain([380; 2 * WINDOW]);
+        assert!(!verdicts(longer_after_losses).contains(&true));
+    }
+
+    #[test]
+    fn lossy_path_asks_for_more_pings_when_its_losses_end() {
+        let mut detector = LossDetector::default();
+        let mut record = |millis| detector.record(Duration::from_millis(millis));
+
+        let during = [240, 20].repeat(12).into_iter().map(&mut record).last();
+        assert_eq!(
+            during.map(|it| (it.is_lasting, it.is_in_doubt)),
+            Some((true, false))
+        );
+
+        let after = [20; ENDING_FROM].into_iter().map(&mut record).last();
+        assert_eq!(
+            after.map(|it| (it.is_lasting, it.is_in_doubt)),
+            Some((true, true))
+        );
     }
 }

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use agent_api::MAX_LOCAL_MESSAGE_BYTES;
 use agent_api::gateway::local_addresses_client::LocalAddressesClient;
-use agent_api::gateway::{AddressChanges, LocalAddressesRequest};
+use agent_api::gateway::{AddressChanges, LocalAddressesRequest, PodAddress};
 use east_west_gateway_data_path::agent::AgentChannel;
 use federation_kit::exit::chain;
+use federation_model::edge::WorkloadId;
 use ipnet::IpNet;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
@@ -72,8 +73,14 @@ async fn receive(
         is_complete,
         added,
         removed,
+        workloads,
     }) = stream.message().await?
     {
+        // First, because a waiting client continues when its address is listed.
+        if is_complete {
+            update_workloads(proxy, &workloads, has_base);
+        }
+
         if is_complete && has_base {
             proxy.local_clients.listed.send_modify(|listed| {
                 let listed = listed.get_or_insert_default();
@@ -91,6 +98,29 @@ async fn receive(
     }
 
     Ok(())
+}
+
+fn update_workloads(proxy: &ProxyState, changes: &[PodAddress], has_base: bool) {
+    let workloads = &proxy.traffic.workloads;
+    let mut workloads = workloads.write().unwrap_or_else(PoisonError::into_inner);
+    if !has_base {
+        workloads.clear();
+    }
+
+    for pod in changes {
+        let Ok(address) = pod.address.parse() else {
+            continue;
+        };
+
+        if pod.workload.is_empty() {
+            workloads.remove(&address);
+        } else {
+            workloads.insert(
+                address,
+                WorkloadId::new(None, &pod.namespace, &pod.workload),
+            );
+        }
+    }
 }
 
 fn parse_ranges(ranges: &[String]) -> impl Iterator<Item = IpNet> {

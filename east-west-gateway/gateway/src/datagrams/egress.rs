@@ -21,6 +21,7 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::time::Instant;
 
 use super::link::Link;
+use crate::access_log::LoggedConnection;
 use crate::egress::clients;
 use crate::egress::peer_watchdog::watch_peer;
 use crate::egress::upstream::{connect_first, peer_of};
@@ -147,20 +148,22 @@ impl Listener {
 }
 
 async fn run(proxy: Arc<ProxyState>, port: ServicePortId, address: SocketAddr, client: Link) {
-    let _permit = match clients::admit(&proxy, &proxy.udp_permits, address).await {
+    let admitted = clients::admit(&proxy, &proxy.udp_permits, address).await;
+    let log = proxy.log_egress(address, Transport::Udp, &port);
+    let _permit = match admitted {
         Ok(permit) => permit,
-        Err(reason) => return proxy.metrics.connection_refused(reason),
+        Err(reason) => return proxy.record_refusal(&log, reason),
     };
 
-    match connect(&proxy, &port, address).await {
-        Ok((server, tracked)) => {
+    match connect(&proxy, &port, address, &log).await {
+        Ok((server, mut tracked)) => {
+            tracked.log = log;
             super::relay(&proxy, Direction::Egress, [client, server], tracked).await
         }
         Err(reason) => {
-            proxy.metrics.connection_refused(reason);
-            proxy
-                .traffic
-                .failed(proxy.traffic_key(&port.service, None, TrafficProtocol::Udp));
+            proxy.record_refusal(&log, reason);
+            let key = proxy.traffic_key(address, &port.service, None, TrafficProtocol::Udp);
+            proxy.traffic.recorder.failed(key);
             tracing::debug!(service = %port.service, port = port.port, reason = reason.label(), "datagrams rejected");
         }
     }
@@ -171,6 +174,7 @@ async fn connect(
     proxy: &Arc<ProxyState>,
     port: &ServicePortId,
     client: SocketAddr,
+    log: &LoggedConnection,
 ) -> Result<(Link, TrackedConnection), RefusalReason> {
     let started = Instant::now();
     let applied = proxy.current().ok_or(RefusalReason::NotReady)?;
@@ -191,15 +195,22 @@ async fn connect(
 
     let health = |target: &Target| proxy.health.status(None, target);
     let mut order = pick::targets(import, Choice::Client(key), MAX_ATTEMPTS, health).into_iter();
-    let dial = |target| open(proxy, target, client);
+    let dial = |target| {
+        log.count_attempt(&applied.config, target);
+        open(proxy, target, client)
+    };
 
     while let Some((target, opened)) = connect_first(proxy, port, &mut order, dial).await {
+        log.set_target(&applied.config, target);
         if let Via::Mtls { .. } = &target.via {
             proxy.health.record_success(None, target);
         }
 
         let Some((server, peer)) = opened else {
-            proxy.traffic.attempt_failed(&port.service, &target.cluster);
+            proxy
+                .traffic
+                .recorder
+                .attempt_failed(&port.service, &target.cluster);
             continue;
         };
 
@@ -214,8 +225,13 @@ async fn connect(
             .tracker
             .register(ConnectionKind::Datagrams(Box::new(session)))
             .map_err(refusal)?;
-        let key = proxy.traffic_key(&port.service, Some(&target.cluster), TrafficProtocol::Udp);
-        let traffic = proxy.traffic.connected(key, started, 0);
+        let key = proxy.traffic_key(
+            client,
+            &port.service,
+            Some(&target.cluster),
+            TrafficProtocol::Udp,
+        );
+        let traffic = proxy.traffic.recorder.connected(key, started, 0);
 
         return Ok((
             server,
@@ -246,9 +262,10 @@ async fn open(
         )));
     };
 
-    let Some(request) = ConnectRequest::of_sni(sni, Transport::Udp, Some(client)) else {
+    let Some(mut request) = ConnectRequest::of_sni(sni, Transport::Udp, Some(client)) else {
         return Ok(None);
     };
+    request.workload = proxy.client_workload(client);
 
     let mtls = MtlsTarget {
         address: target.address,

@@ -8,6 +8,7 @@ use east_west_gateway_route::{ClientKey, RefusalReason, authorize_datagrams};
 use federation_trust::verify::VerifiedPeer;
 
 use super::link::Link;
+use crate::access_log::LoggedConnection;
 use crate::admission::Admitted;
 use crate::listen::ingress::{order, refusal};
 use crate::metrics::Direction;
@@ -33,6 +34,7 @@ impl Opened {
         request: &ConnectRequest,
         caller: &VerifiedPeer,
         client: SocketAddr,
+        log: LoggedConnection,
     ) -> Result<Self, RefusalReason> {
         let permit = proxy.udp_permits.try_acquire(caller.id.trust_domain());
         let _permit = permit.ok_or(RefusalReason::TooManyConnections)?;
@@ -67,10 +69,13 @@ impl Opened {
             to: endpoint,
         };
 
-        let tracked = proxy
+        let mut tracked = proxy
             .tracker
             .register(ConnectionKind::Datagrams(Box::new(session)))
             .map_err(refusal)?;
+        log.update(|line| line.upstream = Some(endpoint));
+        tracked.log = log;
+
         let endpoint = Link::endpoint(endpoint).map_err(|_no_route| RefusalReason::Unreachable)?;
 
         Ok(Self {

@@ -17,13 +17,23 @@ use tokio::time::Instant;
 
 use super::upstream::{Upstream, connect_first, dial_target};
 use super::{clients, peer_watchdog};
+use crate::access_log::LoggedConnection;
 use crate::listen::Accepted;
 use crate::metrics::{Direction, Mode};
 use crate::proxy_state::ProxyState;
 use crate::relay;
 use crate::tls::preamble::{self, ConnectReply};
 use crate::tracker::{CloseReason, ConnectionKind, TrackedConnection};
+use crate::transport::Transport;
 use crate::tunnel::NotOpened;
+
+/// A local client that waits for its connection to an imported port.
+struct LocalClient<'a> {
+    address: SocketAddr,
+    port: &'a ServicePortId,
+    accepted_at: Instant,
+    log: LoggedConnection,
+}
 
 /// An upstream that accepted the connection.
 struct ConnectedUpstream {
@@ -37,15 +47,18 @@ impl ConnectedUpstream {
     fn counted(
         self,
         proxy: &ProxyState,
-        port: &ServicePortId,
+        client: &LocalClient<'_>,
         target: &Target,
-        accepted_at: Instant,
         sent_bytes: usize,
     ) -> Self {
         let Self {
             server,
             mut tracked,
         } = self;
+        let port = client.port;
+
+        tracked.log = client.log.clone();
+        tracked.log.moved(relay::Direction::ToServer, sent_bytes);
         proxy
             .metrics
             .bytes(Direction::Egress)
@@ -58,14 +71,22 @@ impl ConnectedUpstream {
             counted.moved(relay::Direction::ToServer, sent_bytes);
         }
 
-        let mut key = proxy.traffic_key(&port.service, Some(&target.cluster), TrafficProtocol::Tcp);
+        let mut key = proxy.traffic_key(
+            client.address,
+            &port.service,
+            Some(&target.cluster),
+            TrafficProtocol::Tcp,
+        );
         // A sidecar with telemetry reports this connection for the graph, and knows its
         // requests.
         if server.peer().is_some_and(|peer| peer.description.is_some()) {
-            key.edge = None;
+            key.traffic.edge = None;
         }
 
-        let traffic = proxy.traffic.connected(key, accepted_at, sent_bytes);
+        let traffic = proxy
+            .traffic
+            .recorder
+            .connected(key, client.accepted_at, sent_bytes);
         Self {
             server,
             tracked: tracked.with_traffic(traffic),
@@ -79,27 +100,34 @@ pub(super) async fn handle(proxy: Arc<ProxyState>, accepted: Accepted, port: Ser
         stream: mut client,
         client: address,
     } = accepted;
-    let _permit = match clients::admit(&proxy, &proxy.egress_permits, address).await {
+    let admitted = clients::admit(&proxy, &proxy.egress_permits, address).await;
+    let local = LocalClient {
+        address,
+        port: &port,
+        accepted_at,
+        log: proxy.log_egress(address, Transport::Tcp, &port),
+    };
+
+    let _permit = match admitted {
         Ok(permit) => permit,
         Err(reason) => {
-            proxy.metrics.connection_refused(reason);
+            proxy.record_refusal(&local.log, reason);
             return relay::reset(&client);
         }
     };
 
     proxy.limit_socket(&client);
-    match connect(&proxy, &mut client, address, &port, accepted_at).await {
+    match connect(&proxy, &mut client, &local).await {
         Ok(upstream) => relay_data(&proxy, client, upstream).await,
         Err(reason) => {
-            proxy.metrics.connection_refused(reason);
+            proxy.record_refusal(&local.log, reason);
 
             if matches!(
                 reason,
                 RefusalReason::Unreachable | RefusalReason::NoEndpoint
             ) {
-                proxy
-                    .traffic
-                    .failed(proxy.traffic_key(&port.service, None, TrafficProtocol::Tcp));
+                let key = proxy.traffic_key(address, &port.service, None, TrafficProtocol::Tcp);
+                proxy.traffic.recorder.failed(key);
                 proxy
                     .count(|| SeriesKey::new(Reporter::Source, &port.service, None).failed(reason));
             }
@@ -117,10 +145,9 @@ pub(super) async fn handle(proxy: Arc<ProxyState>, accepted: Accepted, port: Ser
 async fn connect(
     proxy: &Arc<ProxyState>,
     client: &mut TcpStream,
-    address: SocketAddr,
-    port: &ServicePortId,
-    accepted_at: Instant,
+    local: &LocalClient<'_>,
 ) -> Result<ConnectedUpstream, RefusalReason> {
+    let LocalClient { address, port, .. } = *local;
     let applied = proxy.current().ok_or(RefusalReason::NotReady)?;
     let outbound = applied
         .config
@@ -154,8 +181,13 @@ async fn connect(
             .await
             .map_err(|_disconnected| RefusalReason::ClientClosed)?;
 
-    let dial = |target| dial_target(proxy, target, Some(address), is_http, key);
+    let dial = |target| {
+        local.log.count_attempt(&applied.config, target);
+        dial_target(proxy, target, Some(address), is_http, key)
+    };
+
     while let Some((target, mut server)) = connect_first(proxy, port, &mut order, dial).await {
+        local.log.set_target(&applied.config, target);
         proxy.health.record_success(None, target);
         let kind = ConnectionKind::Outbound {
             port: port.clone(),
@@ -190,15 +222,19 @@ async fn connect(
             ConnectReply::Connected => {
                 proxy.health.record_success(Some(port), target);
                 let upstream = ConnectedUpstream { server, tracked };
-                return Ok(upstream.counted(proxy, port, target, accepted_at, buffered.len()));
+                return Ok(upstream.counted(proxy, local, target, buffered.len()));
             }
             ConnectReply::Unreachable => {
                 proxy
                     .health
                     .record_failure(HealthKey::new(Some(port), target), Failure::Refused);
-                proxy.traffic.attempt_failed(&port.service, &target.cluster);
+                proxy
+                    .traffic
+                    .recorder
+                    .attempt_failed(&port.service, &target.cluster);
             }
             ConnectReply::Refused => {
+                local.log.update(|line| line.is_denied_by_exporter = true);
                 tracing::debug!(address = %target.address, "the gateway refused the connection");
             }
             ConnectReply::Failed(error) if buffered.is_empty() => {
@@ -298,5 +334,5 @@ async fn relay_data(
         Upstream::Tunnelled(Err(_), _) => return,
     };
 
-    proxy.metrics.connection_closed(outcome.label());
+    proxy.record_close(&tracked.log, &outcome);
 }

@@ -10,7 +10,6 @@ use east_west_gateway_data_path::dial::{FirstData, connect_tcp};
 use east_west_gateway_data_path::health::HealthKey;
 use east_west_gateway_data_path::preamble;
 use east_west_gateway_route::health::Failure;
-use federation_model::edge::TrafficProtocol;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -19,9 +18,9 @@ use crate::probe::RemoteGateway;
 use crate::proxy_state::ProxyState;
 use crate::tunnel::NotOpened;
 
-/// For this long, the attempts are frequent, and count as failed connections of the service.
-const COUNTED_FOR: Duration = Duration::from_secs(60);
-/// Pause between counted attempts. `drain --abort-on-errors` needs 20 connections in ten seconds.
+/// For this long, the attempts are frequent.
+const FREQUENT_FOR: Duration = Duration::from_secs(60);
+/// Pause between frequent attempts. `drain --abort-on-errors` needs 20 connections in ten seconds.
 const SHORT_PAUSE: Duration = Duration::from_millis(200);
 /// Pause between later attempts, and between the probes of a gateway.
 const LONG_PAUSE: Duration = Duration::from_secs(1);
@@ -101,8 +100,11 @@ async fn retry(
 ) {
     let started = Instant::now();
     loop {
-        let is_counted = started.elapsed() < COUNTED_FOR;
-        let Err(failure) = connect(&proxy, &target).await else {
+        let result = connect(&proxy, &target).await;
+        let recorder = &proxy.traffic.recorder;
+        recorder.trial(&port.service, &target.cluster, result.is_ok());
+
+        let Err(failure) = result else {
             proxy.health.record_success(Some(&port), &target);
             // The owner drops this trial meanwhile, unless the target fails again.
             sleep(LONG_PAUSE).await;
@@ -111,11 +113,9 @@ async fn retry(
 
         proxy.health.record_failure(key.clone(), failure);
         has_failed.store(true, Ordering::Relaxed);
-        if is_counted {
-            let service = proxy.traffic_key(&port.service, None, TrafficProtocol::Tcp);
-            proxy.traffic.failed(service);
-        }
-        sleep(if is_counted { SHORT_PAUSE } else { LONG_PAUSE }).await;
+
+        let is_frequent = started.elapsed() < FREQUENT_FOR;
+        sleep(if is_frequent { SHORT_PAUSE } else { LONG_PAUSE }).await;
     }
 }
 

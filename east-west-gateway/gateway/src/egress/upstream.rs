@@ -88,7 +88,10 @@ pub(crate) async fn connect_first<'a, U, F: Future<Output = Result<U, DialError>
                 (_, None) => {}
             }
 
-            proxy.traffic.attempt_failed(&port.service, &target.cluster);
+            proxy
+                .traffic
+                .recorder
+                .attempt_failed(&port.service, &target.cluster);
             let error = chain(&error);
             tracing::debug!(address = %target.address, cluster = %target.cluster, %error, "target unreachable");
         }
@@ -155,8 +158,9 @@ pub(super) async fn dial_target(
     // A session ends at the other gateway, so a sidecar behind it would not see the identity of
     // this one.
     if !target.via.reaches_workload()
-        && let Some(request) = ConnectRequest::of_sni(sni, Transport::Tcp, client)
+        && let Some(mut request) = ConnectRequest::of_sni(sni, Transport::Tcp, client)
     {
+        request.workload = client.and_then(|client| proxy.client_workload(client));
         return Ok(
             match proxy
                 .peers

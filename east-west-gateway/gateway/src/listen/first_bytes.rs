@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use tokio_util::either::Either;
 
 use super::{hello, lingering_close};
+use crate::access_log::LoggedConnection;
 use crate::proxy_state::ProxyState;
 use crate::reverse::accept::ReverseConnection;
 use crate::reverse::wire::{Header, read_proxied};
@@ -83,6 +84,7 @@ pub(super) async fn read(
                 hello,
                 is_proxied,
                 reservation,
+                log: LoggedConnection::default(),
             }))
         }
         Err(reason @ (RefusalReason::MalformedHello | RefusalReason::LongHello)) => {

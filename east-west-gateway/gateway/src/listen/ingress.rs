@@ -24,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 pub(crate) use self::handshake::{accept, verify};
 use self::http_upstream::HttpUpstream;
 pub(crate) use self::relayed::Relayed;
+use crate::access_log::LoggedConnection;
 use crate::admission::Admitted;
 use crate::applied_config::AppliedConfig;
 use crate::forwarded::{ForwardGuard, Purpose};
@@ -76,12 +77,18 @@ pub(super) async fn relay(
         .reservation
         .enter(&proxy.unverified, purpose.handshake_step(), inbound.client);
 
-    let tracked = proxy
+    let mut tracked = proxy
         .tracker
         .register(ConnectionKind::Relayed { target })
         .map_err(refusal)?;
     let (endpoint, mut server) = proxy.dial_endpoint(endpoints, FirstData::Ours).await?;
     tracked.endpoint_recorder().record(Some(endpoint.ip()));
+    inbound.log.update(|line| line.upstream = Some(endpoint));
+    tracked.log = inbound.log;
+    tracked
+        .log
+        .moved(relay::Direction::ToServer, inbound.bytes.len());
+
     server
         .write_all(&inbound.bytes)
         .await
@@ -142,6 +149,7 @@ pub(super) async fn terminate(
     inbound: InboundConnection,
 ) -> Result<(), RefusalReason> {
     let from = inbound.client;
+    let log = inbound.log.clone();
     let is_http_pool = inbound
         .hello
         .alpn
@@ -156,7 +164,7 @@ pub(super) async fn terminate(
     )
     .await?;
 
-    let mut terminated = Terminated::register(proxy, target, caller)?;
+    let mut terminated = Terminated::register(proxy, target, caller, log)?;
     let limit = Duration::from_secs(proxy.limits.handshake_seconds);
     let client_key =
         preamble::read_client_key(&mut client, Some(ClientKey::of(from.ip())), limit).await?;
@@ -202,8 +210,12 @@ pub(super) async fn serve_session(
     retired: &CancellationToken,
 ) -> Result<(), RefusalReason> {
     let from = inbound.client;
+    let log = inbound.log.clone();
     let (client, caller) = accept(proxy, applied, RequestedAccess::Session, inbound).await?;
-    Box::pin(tunnel::server::serve(proxy, client, caller, from, retired)).await
+    Box::pin(tunnel::server::serve(
+        proxy, client, caller, from, retired, log,
+    ))
+    .await
 }
 
 /// A connection of an authorized client to a service port.
@@ -220,13 +232,14 @@ impl Terminated {
         proxy: &ProxyState,
         target: ServicePortId,
         caller: VerifiedPeer,
+        log: LoggedConnection,
     ) -> Result<Self, RefusalReason> {
         let kind = ConnectionKind::Terminated {
             target: target.clone(),
             caller: caller.clone().into(),
         };
 
-        let tracked = proxy
+        let mut tracked = proxy
             .tracker
             .register(kind)
             .map_err(|reason| match reason {
@@ -245,12 +258,14 @@ impl Terminated {
         });
 
         let _admitted = proxy.admission.admit(&target, cluster)?;
+        tracked.log = log.clone();
 
         Ok(Self {
             call: Call {
                 target,
                 caller,
                 endpoint: tracked.endpoint_recorder(),
+                log,
             },
             tracked,
             _admitted,
@@ -293,6 +308,7 @@ struct Call {
     target: ServicePortId,
     caller: VerifiedPeer,
     endpoint: EndpointRecorder,
+    log: LoggedConnection,
 }
 
 impl Call {
@@ -321,6 +337,7 @@ impl Call {
             })?;
 
         self.endpoint.record(Some(endpoint.ip()));
+        self.log.update(|line| line.upstream = Some(endpoint));
 
         if route.proxy_protocol {
             let name_client = async {
@@ -360,7 +377,7 @@ impl Call {
         let reset = |_client: &_, server: &_| reset(server);
         let outcome =
             relay::relay(client, server, &bytes, &proxy.relay_limits, tracked, reset).await;
-        proxy.metrics.connection_closed(outcome.label());
+        proxy.record_close(&self.log, &outcome);
 
         let Self { target, caller, .. } = self;
         tracing::debug!(caller = %caller.id, service = %target.service, port = target.port, outcome = outcome.label(), "connection closed");

@@ -5,10 +5,16 @@ use std::time::{Duration, Instant};
 
 use federation_model::ClusterId;
 
-/// Number of recent probes for the loss rate.
-const WINDOW: u32 = 32;
+use super::round_trips::RecentRoundTrips;
+
+/// The loss rate describes the probes of this time.
+const LOSS_WINDOW: Duration = Duration::from_secs(60);
+/// Maximum number of these probes.
+const MAX_PROBES: usize = 32;
+/// A ping that takes longer has waited for the end of an outage.
+const MAX_PING: Duration = Duration::from_secs(3);
 /// Number of consecutive failures after which a gateway is reported as unreachable.
-const DOWN_AFTER: u32 = 2;
+const DOWN_AFTER: usize = 2;
 
 /// Measurements of a successful probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,13 +40,14 @@ pub struct Link {
     pub relay: Option<ClusterId>,
     /// Whether it keeps losing packets.
     pub is_lossy: bool,
-    /// Recent probes as bits, the newest in the lowest one; 1 means failed.
-    failed: u32,
-    probes: u32,
+    /// The recent round trips of probes and pings.
+    pub recent: RecentRoundTrips,
+    /// The times of the recent probes, and whether they failed. The oldest first.
+    probes: VecDeque<(Instant, bool)>,
+    /// Number of failed probes since the last success.
+    failures: usize,
     /// Number of all probes, and of the failed ones.
     total: [u64; 2],
-    /// Recent round-trip times, the newest last.
-    recent: VecDeque<Duration>,
 }
 
 impl Link {
@@ -54,24 +61,23 @@ impl Link {
         self.total
     }
 
-    /// Percentage of the last 32 probes that failed. The first success discards earlier failures.
+    /// Percentage of failed probes within the last minute. The end of an outage discards them.
     pub fn loss_percent(&self) -> u32 {
-        (self.failed.count_ones() * 100)
-            .checked_div(self.probes)
-            .unwrap_or(0)
+        let failed = self.probes.iter().filter(|(_, failed)| *failed).count();
+        let percent = (failed * 100).checked_div(self.probes.len()).unwrap_or(0);
+        u32::try_from(percent).unwrap_or(100)
     }
 
     /// Whether the gateway is reported as unreachable.
     pub fn is_down(&self) -> bool {
-        self.failed.trailing_ones() >= DOWN_AFTER.min(self.probes.max(1))
+        self.failures >= DOWN_AFTER || (self.failures > 0 && self.round_trip.is_none())
     }
 
-    /// Percentile of the recent round-trip times; `None` without measurements.
-    pub fn round_trip_percentile(&self, percent: usize) -> Option<Duration> {
-        let mut sorted: Vec<Duration> = self.recent.iter().copied().collect();
-        sorted.sort_unstable();
-        let at = (sorted.len() * percent).div_ceil(100).saturating_sub(1);
-        sorted.get(at).copied()
+    /// Records the round trip of a ping between two probes.
+    pub fn record_ping(&mut self, round_trip: Duration, now: Instant) {
+        if round_trip <= MAX_PING {
+            self.recent.record(round_trip, now);
+        }
     }
 
     /// Records the result of a probe.
@@ -80,20 +86,12 @@ impl Link {
             self.since = Some(now);
         }
 
-        // A new cluster publishes its address before its gateways listen. That is no loss.
-        let is_first_success = answer.is_ok() && self.round_trip.is_none();
-        if is_first_success {
-            self.failed = 0;
-            self.probes = 0;
+        // An outage is no loss, and neither is a new cluster whose gateways do not listen yet.
+        if answer.is_ok() && self.is_down() {
+            self.probes.clear();
+            self.recent = RecentRoundTrips::default();
         }
-
-        self.probes = (self.probes + 1).min(WINDOW);
-        let [probes, failed] = self.total;
-        self.total = [
-            probes.saturating_add(1),
-            failed.saturating_add(answer.is_err().into()),
-        ];
-        self.failed = self.failed << 1 | u32::from(answer.is_err());
+        self.count_probe(answer.is_err(), now);
 
         match answer {
             Err(problem) => self.problem = Some(problem),
@@ -103,11 +101,10 @@ impl Link {
             }) => {
                 self.problem = None;
                 self.connected = connected.or(self.connected);
-                if self.recent.len() >= WINDOW as usize {
-                    self.recent.pop_front();
+                // A probe on an open connection is a ping, which is recorded already.
+                if connected.is_some() {
+                    self.recent.record(round_trip, now);
                 }
-
-                self.recent.push_back(round_trip);
 
                 self.round_trip = Some(match self.round_trip {
                     None => [round_trip, round_trip / 2],
@@ -121,6 +118,26 @@ impl Link {
                 });
             }
         }
+    }
+
+    fn count_probe(&mut self, has_failed: bool, now: Instant) {
+        let [probes, failed] = self.total;
+        self.total = [
+            probes.saturating_add(1),
+            failed.saturating_add(has_failed.into()),
+        ];
+        self.failures = if has_failed {
+            self.failures.saturating_add(1)
+        } else {
+            0
+        };
+
+        self.probes
+            .retain(|(at, _)| now.saturating_duration_since(*at) < LOSS_WINDOW);
+        if self.probes.len() == MAX_PROBES {
+            self.probes.pop_front();
+        }
+        self.probes.push_back((now, has_failed));
     }
 }
 
@@ -192,20 +209,27 @@ mod tests {
     }
 
     #[test]
-    fn link_reports_round_trip_percentiles() {
+    fn lost_probe_counts_for_a_minute() {
+        let mut link = Link::default();
+        let start = Instant::now();
+        link.record(answer(5), start);
+        link.record(Err("timeout".to_owned()), start);
+
+        link.record(answer(5), start + ms(59_000));
+        assert_eq!(link.loss_percent(), 33);
+
+        link.record(answer(5), start + ms(61_000));
+        assert_eq!(link.loss_percent(), 0);
+    }
+
+    #[test]
+    fn ping_that_outlasts_an_outage_is_no_round_trip() {
         let mut link = Link::default();
         let now = Instant::now();
-        assert_eq!(link.round_trip_percentile(50), None);
+        link.record(answer(5), now);
+        link.record_ping(ms(90_000), now);
 
-        for round_trip in 1..=40 {
-            link.record(answer(round_trip), now);
-        }
-
-        // The last 32 values are 9 to 40.
-        assert_eq!(
-            [50, 90, 99].map(|at| link.round_trip_percentile(at)),
-            [24, 37, 40].map(|at| Some(ms(at)))
-        );
+        assert_eq!(link.recent.percentile(99), Some(ms(5)));
     }
 
     #[test]
@@ -230,10 +254,7 @@ mod tests {
             "measurements are kept"
         );
 
-        for _ in 0..WINDOW {
-            link.record(answer(5), later + ms(90));
-        }
-
+        link.record(answer(5), later + ms(90));
         assert_eq!(
             (link.is_reachable(), link.loss_percent(), link.since),
             (Some(true), 0, Some(later + ms(90)))

@@ -24,12 +24,13 @@ use crate::proxy_state::ProxyState;
 /// Number of messages. The fastest one counts, because delays have other causes than the link.
 const MESSAGES: usize = 3;
 
-/// Interval of the pings while the path may be losing packets.
-const SUSPICION_INTERVAL: Duration = Duration::from_millis(50);
+/// Interval of the pings while the loss or the round trip of the path is in doubt.
+const URGENT_INTERVAL: Duration = Duration::from_millis(50);
 /// Maximum number of messages that a gateway responds to on one connection.
 const MAX_MESSAGES: usize = 256;
-/// Maximum duration of a probe on the responding side.
-const RESPOND_TIMEOUT: Duration = Duration::from_secs(90);
+/// Maximum duration of a probe on the responding side. With the default interval, no connection
+/// with pings lasts longer.
+const RESPOND_TIMEOUT: Duration = Duration::from_secs(360);
 
 /// Why a probe failed.
 #[derive(Debug, thiserror::Error)]
@@ -135,12 +136,12 @@ pub(super) async fn probe(
 }
 
 /// Pings until the gateway closes the connection, so that a working path is never silent. Returns
-/// at once if the pace has no pings.
+/// at once if the pace has no pings. `on_ping` returns whether the next one is urgent.
 pub(super) async fn hold(
     mut stream: PeerStream,
     path: Arc<PeerPath>,
     pace: Pace,
-    mut on_ping: impl FnMut(Duration, Loss),
+    mut on_ping: impl FnMut(Duration, Loss) -> bool,
 ) {
     let Some(usual) = pace.pings else { return };
     let _pinger = pace.is_fast().then(|| path.add_pinger());
@@ -151,12 +152,11 @@ pub(super) async fn hold(
         && let Ok(sample) = exchange(&mut stream).await
     {
         let loss = path.record_ping(sample);
-        interval = if loss == Loss::Suspected {
-            SUSPICION_INTERVAL
+        interval = if on_ping(sample, loss) {
+            URGENT_INTERVAL
         } else {
             usual
         };
-        on_ping(sample, loss);
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use east_west_gateway_data_path::dial::DialError;
 use east_west_gateway_data_path::health::HealthKey;
-use east_west_gateway_data_path::link::{Loss, PeerPath, PeerStream};
+use east_west_gateway_data_path::link::{PeerPath, PeerStream};
 use east_west_gateway_route::pace::{FAST_PINGS, Pace};
 use federation_kit::backoff::Backoff;
 use federation_kit::exit::chain;
@@ -19,6 +19,7 @@ use tokio::time::sleep;
 use super::RemoteGateway;
 use super::link::ProbeResult;
 use super::ping::{self, PingError};
+use super::ping_recorder::PingRecorder;
 use crate::proxy_state::ProxyState;
 
 /// Delay after the first failed probe. It increases up to the normal interval.
@@ -61,7 +62,8 @@ pub(super) async fn probe_periodically(
             Ok((result, stream)) => {
                 pace = current_pace(proxy, peer, &path);
                 if pace.pings.is_some() {
-                    let on_ping = ping_recorder(proxy, peer, pace, interval);
+                    let mut recorder = PingRecorder::new(proxy, peer, pace);
+                    let on_ping = move |round_trip, loss| recorder.record(round_trip, loss);
                     held.set(ping::hold(stream, Arc::clone(&path), pace, on_ping).fuse());
                 } else {
                     held.set(Fuse::terminated());
@@ -122,7 +124,12 @@ fn current_pace(proxy: &ProxyState, peer: &RemoteGateway, path: &PeerPath) -> Pa
         .as_ref()
         .is_none_or(|used| used.contains(&peer.cluster));
 
-    if is_used || path.is_used() || proxy.peer_activities.has_connection(peer) {
+    // Only frequent pings notice the end of a loss in time.
+    if is_used
+        || path.is_used()
+        || proxy.peer_activities.has_connection(peer)
+        || proxy.links.is_lossy(peer)
+    {
         return Pace::in_use(interval);
     }
 
@@ -130,35 +137,6 @@ fn current_pace(proxy: &ProxyState, peer: &RemoteGateway, path: &PeerPath) -> Pa
         .current()
         .map_or(0, |applied| applied.config.peers.len());
     Pace::idle(interval, clusters)
-}
-
-/// Records the loss. If handshakes are rare, the fastest ping of each `interval` counts as a probe.
-fn ping_recorder<'a>(
-    proxy: &'a ProxyState,
-    peer: &'a RemoteGateway,
-    pace: Pace,
-    interval: Duration,
-) -> impl FnMut(Duration, Loss) + 'a {
-    let mut recorded_at = Instant::now();
-    let mut fastest = Duration::MAX;
-
-    move |sample, loss| {
-        proxy.links.set_lossy(peer, loss == Loss::Lasting);
-        fastest = fastest.min(sample);
-
-        if !pace.is_fast() && recorded_at.elapsed() >= interval {
-            let round_trip = std::mem::replace(&mut fastest, Duration::MAX);
-            record_link(
-                proxy,
-                peer,
-                Ok(ProbeResult {
-                    connected: None,
-                    round_trip,
-                }),
-            );
-            recorded_at = Instant::now();
-        }
-    }
 }
 
 /// Fails before the timeouts of its handshakes if all other connections to the address are silent
@@ -189,7 +167,11 @@ async fn probe(
 }
 
 /// Records the measurement of a link.
-fn record_link(proxy: &ProxyState, peer: &RemoteGateway, answer: Result<ProbeResult, PingError>) {
+pub(super) fn record_link(
+    proxy: &ProxyState,
+    peer: &RemoteGateway,
+    answer: Result<ProbeResult, PingError>,
+) {
     let answer = answer.map_err(|error| chain(&error).to_string());
     let RemoteGateway { cluster, address } = peer;
     let applied = proxy.current();

@@ -1,7 +1,7 @@
 //! Summarizes probe results for the agent, one entry for each cluster.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use agent_api::gateway as wire;
 use east_west_gateway_data_path::link::TcpCounters;
@@ -33,7 +33,7 @@ fn of_cluster(
             link.is_down(),
             link.relay.is_some(),
             link.is_lossy,
-            link.round_trip_percentile(50).unwrap_or(Duration::MAX),
+            link.recent.percentile(50).unwrap_or(Duration::MAX),
         )
     });
 
@@ -79,7 +79,7 @@ fn of_cluster(
 
 /// At least 1 for a measured round trip, because 0 means that there is none.
 fn micros(link: &Link, percent: usize) -> u32 {
-    link.round_trip_percentile(percent).map_or(0, |took| {
+    link.recent.percentile(percent).map_or(0, |took| {
         u32::try_from(took.as_micros()).unwrap_or(u32::MAX).max(1)
     })
 }
@@ -96,6 +96,11 @@ fn line(
         p50_micros: micros(link, 50),
         p90_micros: micros(link, 90),
         p99_micros: micros(link, 99),
+        min_micros: micros(link, 0),
+        age_millis: link
+            .recent
+            .age(Instant::now())
+            .map(|age| u32::try_from(age.as_millis()).unwrap_or(u32::MAX)),
         lost_percent: link.loss_percent(),
         is_lossy: link.is_lossy,
         unreachable: Vec::new(),
@@ -111,8 +116,6 @@ fn line(
 
 #[cfg(test)]
 mod tests {
-    use std::time::Instant;
-
     use super::*;
     use crate::probe::link::ProbeResult;
 

@@ -11,6 +11,7 @@ use prometheus_client::metrics::counter::Counter;
 use tokio::time::Instant;
 
 use super::{RelayLimits, RelayOutcome};
+use crate::access_log::LoggedConnection;
 use crate::tracker::{PeerActivity, TrackedConnection};
 
 /// Time of the last traffic in either direction.
@@ -21,7 +22,7 @@ pub struct Activity {
     last: AtomicU64,
     /// Activity of the remote gateway, if the connection goes to one.
     peer_activity: Option<Arc<PeerActivity>>,
-    /// Boxed, because relayed connections have none.
+    /// Boxed, because relayed connections have none without an access log.
     statistics: Option<Box<Statistics>>,
 }
 
@@ -30,6 +31,7 @@ struct Statistics {
     /// Only if a local client made the connection.
     traffic: Option<Arc<RecordedConnection>>,
     counted: Option<CountedConnection>,
+    log: LoggedConnection,
 }
 
 impl Activity {
@@ -37,8 +39,13 @@ impl Activity {
     pub fn new(connection: &mut TrackedConnection) -> Self {
         let traffic = connection.traffic().cloned();
         let counted = connection.counted.take();
-        let statistics = if traffic.is_some() || counted.is_some() {
-            Some(Box::new(Statistics { traffic, counted }))
+        let log = connection.log.clone();
+        let statistics = if traffic.is_some() || counted.is_some() || log.is_enabled() {
+            Some(Box::new(Statistics {
+                traffic,
+                counted,
+                log,
+            }))
         } else {
             None
         };
@@ -53,7 +60,13 @@ impl Activity {
     }
 
     fn touch(&self, direction: Direction, bytes: usize) {
-        if let Some(Statistics { traffic, counted }) = self.statistics.as_deref() {
+        if let Some(Statistics {
+            traffic,
+            counted,
+            log,
+        }) = self.statistics.as_deref()
+        {
+            log.moved(direction, bytes);
             traffic
                 .iter()
                 .for_each(|traffic| traffic.moved(direction, bytes));

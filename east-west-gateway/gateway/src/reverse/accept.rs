@@ -16,6 +16,7 @@ use super::copy::Side;
 use super::registry::Callback;
 use super::server;
 use super::wire::{Header, ReplicaId, with_proxied};
+use crate::access_log::LoggedConnection;
 use crate::applied_config::AppliedConfig;
 use crate::forwarded::{ForwardGuard, Purpose};
 use crate::listen::hello;
@@ -149,6 +150,7 @@ async fn serve_session(
         hello,
         is_proxied,
         reservation,
+        log: LoggedConnection::default(),
     };
     Box::pin(server::serve(proxy, applied, inbound, replica)).await
 }

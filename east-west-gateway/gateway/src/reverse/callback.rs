@@ -19,8 +19,10 @@ use tokio::io::AsyncWriteExt;
 use tokio_util::sync::CancellationToken;
 
 use super::wire::{Header, ReplicaId, Ticket, with_proxied};
+use crate::access_log::{LoggedConnection, Path};
 use crate::listen::ingress::Relayed;
 use crate::listen::{self, hello};
+use crate::metrics::Direction;
 use crate::probe::RemoteGateway;
 use crate::proxy_state::ProxyState;
 use crate::tls::InboundConnection;
@@ -38,6 +40,12 @@ pub(super) fn spawn(
     let reservation = Reservation::default();
     reservation.enter(&proxy.unverified, Step::FirstBytes, peer.address);
 
+    let log = proxy.access_log.begin(Direction::Ingress, peer.address);
+    log.update(|line| {
+        line.path = Some(Path::Reverse);
+        line.via = Some(peer.cluster.clone());
+    });
+
     let shared = Arc::clone(proxy);
     let connecting = async move {
         let connection = pin!(call_back(
@@ -46,11 +54,12 @@ pub(super) fn spawn(
             client,
             hello,
             &retired,
-            reservation.clone()
+            reservation.clone(),
+            log.clone()
         ));
 
         let result = reservation.run(connection).await;
-        listen::finish_connecting(&shared, peer.address, result)
+        listen::finish_connecting(&shared, peer.address, &log, result)
     };
     proxy.connections.spawn(
         "callback",
@@ -65,9 +74,12 @@ async fn call_back(
     hello: Bytes,
     retired: &CancellationToken,
     reservation: Reservation,
+    log: LoggedConnection,
 ) -> Result<Option<Box<Relayed>>, RefusalReason> {
     let (hello, bytes) = hello::read_rest(&mut tokio::io::empty(), hello.into()).await?;
     let applied = proxy.current().ok_or(RefusalReason::NotReady)?;
+
+    log.set_hello(&applied.config, &hello);
 
     // It fails for all other destinations than this cluster.
     destination(&applied.config, &hello, Arrival::Callback)?;
@@ -97,6 +109,7 @@ async fn call_back(
         hello,
         is_proxied,
         reservation,
+        log,
     };
 
     listen::route(proxy, applied, inbound, retired).await

@@ -17,6 +17,7 @@ use tokio::time::timeout;
 use super::copy::Side;
 use super::registry::Callback;
 use super::wire::with_proxied;
+use crate::access_log::Path;
 use crate::egress::upstream::{connect_first, peer_of};
 use crate::forwarded::{ForwardGuard, Purpose};
 use crate::listen::ingress::{Relayed, refusal};
@@ -41,8 +42,14 @@ pub(crate) async fn to_reverse_session(
         client: address,
         bytes,
         reservation,
+        log,
         ..
     } = inbound;
+    log.update(|line| {
+        line.path = Some(Path::Forwarded);
+        line.server_cluster = Some(cluster.clone());
+    });
+
     if bytes.len() > MAX_HELLO {
         return Err(RefusalReason::LongHello);
     }
@@ -56,7 +63,7 @@ pub(crate) async fn to_reverse_session(
     purpose.check_limits(proxy, address)?;
     reservation.enter(&proxy.unverified, purpose.handshake_step(), address);
 
-    let tracked = proxy
+    let mut tracked = proxy
         .tracker
         .register(ConnectionKind::Forwarded(
             is_relayed.then(|| cluster.clone()),
@@ -90,6 +97,10 @@ pub(crate) async fn to_reverse_session(
     let counters = proxy.metrics.forwarded_bytes(cluster);
     counters.from_client.inc_by(hello.len() as u64);
     counters.to_client.inc_by(response.len() as u64);
+    log.moved(Direction::ToServer, hello.len());
+    log.moved(Direction::ToClient, response.len());
+    tracked.log = log;
+
     let sides = [
         Side::new(client, inbound.is_proxied, &hello, &response),
         Side::new(server, is_proxied, &response, &hello),
@@ -112,6 +123,11 @@ pub(crate) async fn to_target(
     tag: ClusterTag,
     inbound: InboundConnection,
 ) -> Result<Box<Relayed>, RefusalReason> {
+    inbound.log.update(|line| {
+        line.path = Some(Path::Forwarded);
+        line.server_cluster = None;
+    });
+
     let (port, _subset) = sni::parse(inbound.hello.server_name.as_deref().unwrap_or_default())?;
     let import = config.egress.get(&port).ok_or(RefusalReason::UnknownName)?;
     Purpose::Outbound.check_limits(proxy, inbound.client)?;
@@ -155,12 +171,19 @@ pub(crate) async fn to_target(
         .await
         .map_err(|_| RefusalReason::Unreachable)?;
 
-    let tracked = proxy
+    let mut tracked = proxy
         .tracker
         .register(ConnectionKind::Forwarded(None))
         .map_err(refusal)?;
     let counters = proxy.metrics.forwarded_bytes(&target.cluster);
     counters.from_client.inc_by(inbound.bytes.len() as u64);
+
+    inbound.log.update(|line| {
+        line.server_cluster = Some(target.cluster.clone());
+        line.upstream = Some(target.address);
+    });
+    inbound.log.moved(Direction::ToServer, inbound.bytes.len());
+    tracked.log = inbound.log;
 
     let guard = ForwardGuard::new(
         proxy,

@@ -49,6 +49,11 @@ impl ClientAuthorizer {
         }
     }
 
+    /// What the client asks for.
+    pub fn access(&self) -> &RequestedAccess {
+        &self.access
+    }
+
     /// The decision, or `None` if the handshake failed before it.
     pub fn outcome(&self) -> Option<&Result<SpiffeId, RefusalReason>> {
         self.outcome.get()

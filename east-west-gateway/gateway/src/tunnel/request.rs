@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use agent_data_plane::{ClusterTag, ServicePortId};
 use east_west_gateway_route::{RefusalReason, sni};
+use federation_model::edge::WorkloadId;
 use h2::ext::Protocol;
 use http::header::FORWARDED;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode};
@@ -12,6 +13,8 @@ use crate::transport::Transport;
 
 /// A part of the endpoints.
 const SUBSET: HeaderName = HeaderName::from_static("isthmus-subset");
+/// `namespace/name` of the client's workload. It is only for logs, and authorizes nothing.
+const WORKLOAD: HeaderName = HeaderName::from_static("isthmus-workload");
 
 /// In a request and its response: both gateways can move the connection with this token.
 const MOVABLE: HeaderName = HeaderName::from_static("isthmus-movable");
@@ -33,6 +36,8 @@ pub struct ConnectRequest {
     pub transport: Transport,
     /// The address of the client, if another one opens the connection for it.
     pub client: Option<SocketAddr>,
+    /// `namespace/name` of that client's workload.
+    pub workload: Option<String>,
 }
 
 impl ConnectRequest {
@@ -44,6 +49,7 @@ impl ConnectRequest {
             subset,
             transport,
             client,
+            workload: None,
         })
     }
 
@@ -70,6 +76,10 @@ impl ConnectRequest {
             // Each client has another one, so the peer should not keep it.
             value.set_sensitive(true);
             request = request.header(FORWARDED, value);
+        }
+
+        if let Some(workload) = &self.workload {
+            request = request.header(WORKLOAD, workload);
         }
 
         request.body(())
@@ -132,8 +142,14 @@ impl ConnectRequest {
                 .to_ascii_lowercase(),
             transport,
             client: header(FORWARDED).and_then(client),
+            workload: header(WORKLOAD).and_then(parse_workload),
         })
     }
+}
+
+fn parse_workload(text: &str) -> Option<String> {
+    let (namespace, name) = text.split_once('/')?;
+    WorkloadId::new(None, namespace, name).qualified_name()
 }
 
 /// Names a connection that can move to another session. Gateways of earlier releases ignore it.
@@ -211,6 +227,7 @@ mod tests {
             let client = client.map(|client| client.parse().unwrap());
             let target: ServicePortId = "demo/echo:80".parse().unwrap();
             let request = ConnectRequest {
+                workload: None,
                 target: target.clone(),
                 subset: subset.to_owned(),
                 transport,

@@ -23,6 +23,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::request::{ConnectRequest, MoveToken, status};
+use crate::access_log::LoggedConnection;
 use crate::datagrams;
 use crate::listen::ingress;
 use crate::permits::Permit;
@@ -41,6 +42,7 @@ pub async fn serve(
     caller: VerifiedPeer,
     from: SocketAddr,
     retired: &CancellationToken,
+    log: LoggedConnection,
 ) -> Result<(), RefusalReason> {
     let mut options =
         server_options(u32::try_from(proxy.limits.max_connections).unwrap_or(u32::MAX));
@@ -96,7 +98,7 @@ pub async fn serve(
                 let stream = NewStream { request, respond, lease: load.lease() };
                 match MoveToken::from_request(&stream.request) {
                     Some(token) => continue_connection(proxy, &caller, token, stream),
-                    None => proxy.connections.spawn("tunnelled connection", handle(Arc::clone(proxy), caller.clone(), from, stream)),
+                    None => proxy.connections.spawn("tunnelled connection", handle(Arc::clone(proxy), caller.clone(), from, stream, log.begin_stream())),
                 }
             }
             // Open connections continue.
@@ -156,14 +158,20 @@ enum Server {
 }
 
 /// Responds to a stream, and forwards its data until the connection ends.
-async fn handle(proxy: Arc<ProxyState>, caller: VerifiedPeer, from: SocketAddr, stream: NewStream) {
+async fn handle(
+    proxy: Arc<ProxyState>,
+    caller: VerifiedPeer,
+    from: SocketAddr,
+    stream: NewStream,
+    log: LoggedConnection,
+) {
     let move_key =
         MoveToken::offered(stream.request.headers()).map(|token| (caller.id.clone(), token));
 
-    let server = match connect(&proxy, caller, from, &stream.request).await {
+    let server = match connect(&proxy, caller, from, &stream.request, &log).await {
         Ok(server) => server,
         Err(reason) => {
-            proxy.metrics.connection_refused(reason);
+            proxy.record_refusal(&log, reason);
             stream.reject(status(reason));
             return;
         }
@@ -198,29 +206,55 @@ async fn connect(
     caller: VerifiedPeer,
     from: SocketAddr,
     request: &Request<RecvStream>,
+    log: &LoggedConnection,
 ) -> Result<Server, RefusalReason> {
-    let request = ConnectRequest::from_http(request)?;
-    // Only a gateway may name another address as the client.
-    let client = if caller.id.is_gateway() {
-        request.client.unwrap_or(from)
-    } else {
-        from
-    };
+    let mut request = ConnectRequest::from_http(request)?;
+    log.set_service(request.transport, &request.target);
 
-    if request.transport == Transport::Udp {
-        return datagrams::ingress::Opened::new(proxy, &request, &caller, client)
-            .map(Server::Datagrams);
+    // Only a gateway may name another client.
+    let mut client = from;
+    if caller.id.is_gateway() {
+        client = request.client.unwrap_or(from);
+        log.update(|line| {
+            line.client = client;
+            line.workload = request.workload.take();
+        });
     }
 
+    let server = match request.transport {
+        Transport::Tcp => connect_endpoint(proxy, &caller, client, &request, log).await,
+        Transport::Udp => {
+            datagrams::ingress::Opened::new(proxy, &request, &caller, client, log.clone())
+                .map(Server::Datagrams)
+        }
+    };
+
+    if let Err(RefusalReason::PolicyDenied) = server
+        && let Some(applied) = proxy.current()
+    {
+        let port = (request.transport, &request.target);
+        proxy.denials.record(&applied.config, port, &caller.id, log);
+    }
+    server
+}
+
+async fn connect_endpoint(
+    proxy: &ProxyState,
+    caller: &VerifiedPeer,
+    client: SocketAddr,
+    request: &ConnectRequest,
+    log: &LoggedConnection,
+) -> Result<Server, RefusalReason> {
     let permit = proxy
         .ingress_permits
         .try_acquire(caller.id.trust_domain())
         .ok_or(RefusalReason::TooManyConnections)?;
 
-    let ConnectRequest { target, subset, .. } = request;
-    let terminated = ingress::Terminated::register(proxy, target, caller)?;
+    let target = request.target.clone();
+    let terminated = ingress::Terminated::register(proxy, target, caller.clone(), log.clone())?;
+    let key = Some(ClientKey::of(client.ip()));
     let server = terminated
-        .connect(proxy, &subset, client, Some(ClientKey::of(client.ip())))
+        .connect(proxy, &request.subset, client, key)
         .await?;
 
     Ok(Server::Connection(permit, terminated, server))

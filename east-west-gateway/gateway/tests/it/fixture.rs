@@ -168,6 +168,7 @@ pub(crate) fn gateway_config(agent: &LocalAddr, data_dir: &Path) -> Config {
     let any = SocketAddr::from(([127, 0, 0, 1], 0));
     Config {
         standard_metrics: true,
+        access_log: Default::default(),
         machine_agent: None,
         name: "gw-1".to_owned(),
         agent: AgentAddress::Local(agent.clone()),

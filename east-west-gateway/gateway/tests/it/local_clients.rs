@@ -72,6 +72,7 @@ impl Importer {
             is_complete: true,
             added: vec![added.to_owned()],
             removed,
+            ..AddressChanges::default()
         });
     }
 

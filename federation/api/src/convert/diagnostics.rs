@@ -2,7 +2,8 @@
 //! do not invalidate the rest of a report.
 
 use federation_health::diagnostics::{
-    CaIssuer, MAX_FAILING_EXPORTS, MAX_NAMESPACES, MAX_TARGET_PORTS, PortMapping,
+    CaIssuer, Denials, ExportNote, MAX_FAILING_EXPORTS, MAX_NAMESPACES, MAX_NOTES,
+    MAX_TARGET_PORTS, PortMapping,
 };
 use federation_health::ignored::{MAX_IGNORED, MAX_SCOPES};
 use federation_health::{Diagnostics, IgnoredResource};
@@ -17,6 +18,7 @@ const MAX_CHARACTERS: usize = 500;
 impl From<wire::Diagnostics> for Diagnostics {
     fn from(from: wire::Diagnostics) -> Self {
         let namespaces = from.missing_namespaces.iter().take(MAX_NAMESPACES);
+        let notes = from.export_notes.into_iter().take(MAX_NOTES);
         let mut diagnostics = Self {
             ignored: ignored_from_wire(from.ignored),
             missing_namespaces: namespaces.filter_map(|name| name.parse().ok()).collect(),
@@ -26,6 +28,8 @@ impl From<wire::Diagnostics> for Diagnostics {
                 root: printable(&issuer.root),
                 root_key_id: printable(&issuer.root_key_id),
             }),
+            denials: denials_from_wire(from.denials),
+            export_notes: notes.filter_map(note_from_wire).collect(),
             ..Self::default()
         };
 
@@ -58,6 +62,8 @@ impl From<&Diagnostics> for wire::Diagnostics {
                 .map(ToString::to_string)
                 .collect(),
             target_ports,
+            denials: denials_to_wire(&from.denials),
+            export_notes: from.export_notes.iter().map(note_to_wire).collect(),
             ca_issuer: from.ca_issuer.clone().map(|issuer| wire::CaIssuer {
                 ca: issuer.ca,
                 issuer: issuer.issuer,
@@ -65,6 +71,47 @@ impl From<&Diagnostics> for wire::Diagnostics {
                 root_key_id: issuer.root_key_id,
             }),
         }
+    }
+}
+
+/// Converts the first [`MAX_NOTES`] denials.
+pub fn denials_from_wire(from: Vec<wire::Denial>) -> Denials {
+    let convert = |from: wire::Denial| {
+        let service = from.service?.try_into().ok()?;
+        let client = from.client_cluster.parse().ok()?;
+        Some(((service, client), printable(&from.policies)))
+    };
+
+    from.into_iter()
+        .take(MAX_NOTES)
+        .filter_map(convert)
+        .collect()
+}
+
+pub fn denials_to_wire(from: &Denials) -> Vec<wire::Denial> {
+    let denials = from
+        .iter()
+        .map(|((service, client), policies)| wire::Denial {
+            service: Some(service.into()),
+            client_cluster: client.to_string(),
+            policies: policies.clone(),
+        });
+    denials.collect()
+}
+
+fn note_from_wire(from: wire::ExportNote) -> Option<ExportNote> {
+    Some(ExportNote {
+        service: from.service?.try_into().ok()?,
+        text: printable(&from.text),
+        next_step: Some(printable(&from.next_step)).filter(|step| !step.is_empty()),
+    })
+}
+
+fn note_to_wire(from: &ExportNote) -> wire::ExportNote {
+    wire::ExportNote {
+        service: Some((&from.service).into()),
+        text: printable(&from.text),
+        next_step: from.next_step.clone().unwrap_or_default(),
     }
 }
 

@@ -4,12 +4,13 @@ use federation_health::call_problem::MAX_NAMED;
 use federation_health::local_failure::MAX_CAUSES;
 use federation_health::{
     CallHealth, CallProblem, Cause, FailureKind, HealthState, LocalFailures, ProxyProblems,
+    SlowLink,
 };
 use federation_model::{ClusterId, ServiceId, UnixMillis};
 
 use super::diagnostics::{ignored_from_wire, ignored_to_wire};
 use super::measurements::MAX_TEXT_BYTES;
-use super::{ConvertError, field};
+use super::{ConvertError, Problem, field};
 use crate::federation as wire;
 
 /// Maximum number of clusters in a list.
@@ -41,6 +42,34 @@ impl From<&CallProblem> for wire::CallProblem {
             services: from.services.iter().map(Into::into).collect(),
             down: from.down,
             degraded: from.degraded,
+            since_unix_millis: from.since.0,
+        }
+    }
+}
+
+impl TryFrom<wire::SlowLink> for SlowLink {
+    type Error = ConvertError;
+    fn try_from(from: wire::SlowLink) -> Result<Self, ConvertError> {
+        let clusters: Vec<ClusterId> = field::texts("clusters", from.clusters, 2)?;
+        let clusters = clusters
+            .try_into()
+            .map_err(|_| ConvertError::new("clusters", Problem::Missing))?;
+
+        Ok(Self {
+            clusters,
+            round_trip_micros: from.round_trip_micros,
+            baseline_micros: from.baseline_micros,
+            since: UnixMillis(from.since_unix_millis),
+        })
+    }
+}
+
+impl From<&SlowLink> for wire::SlowLink {
+    fn from(from: &SlowLink) -> Self {
+        Self {
+            clusters: names(&from.clusters),
+            round_trip_micros: from.round_trip_micros,
+            baseline_micros: from.baseline_micros,
             since_unix_millis: from.since.0,
         }
     }

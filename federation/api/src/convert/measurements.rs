@@ -241,11 +241,18 @@ fn rule_to_wire(
     }
 }
 
-fn link_from_wire(from: wire::MeasuredLink) -> Result<(ClusterId, LinkSample), ConvertError> {
+/// Converts the link to one cluster.
+///
+/// # Errors
+/// If the name of the cluster is invalid.
+pub fn link_from_wire(from: wire::MeasuredLink) -> Result<(ClusterId, LinkSample), ConvertError> {
     let measured = from.p50_micros > 0;
     let sample = LinkSample {
         reachable: from.reachable,
         round_trip_micros: measured.then_some([from.p50_micros, from.p90_micros, from.p99_micros]),
+        min_micros: Some(from.min_micros).filter(|micros| *micros > 0),
+        age_ms: from.age_millis,
+        loss_percent: u8::try_from(from.loss_percent.min(100)).unwrap_or(100),
         probes: from.probes,
         lost: from.lost,
         last_minute: LinkCounters {
@@ -259,7 +266,8 @@ fn link_from_wire(from: wire::MeasuredLink) -> Result<(ClusterId, LinkSample), C
     Ok((field::parse("cluster", &from.cluster)?, sample))
 }
 
-fn link_to_wire((cluster, sample): (&ClusterId, &LinkSample)) -> wire::MeasuredLink {
+/// Converts the link to one cluster.
+pub fn link_to_wire((cluster, sample): (&ClusterId, &LinkSample)) -> wire::MeasuredLink {
     let [p50_micros, p90_micros, p99_micros] = sample.round_trip_micros.unwrap_or_default();
     wire::MeasuredLink {
         cluster: cluster.to_string(),
@@ -267,6 +275,9 @@ fn link_to_wire((cluster, sample): (&ClusterId, &LinkSample)) -> wire::MeasuredL
         p50_micros,
         p90_micros,
         p99_micros,
+        min_micros: sample.min_micros.unwrap_or_default(),
+        age_millis: sample.age_ms,
+        loss_percent: sample.loss_percent.into(),
         probes: sample.probes,
         lost: sample.lost,
         sent_bytes: sample.last_minute.sent_bytes,

@@ -887,6 +887,33 @@ pub struct Diagnostics {
     pub target_ports: ::prost::alloc::vec::Vec<PortMapping>,
     #[prost(message, optional, tag = "4")]
     pub ca_issuer: ::core::option::Option<CaIssuer>,
+    /// The connections that the east-west gateways have recently denied.
+    #[prost(message, repeated, tag = "5")]
+    pub denials: ::prost::alloc::vec::Vec<Denial>,
+    #[prost(message, repeated, tag = "6")]
+    pub export_notes: ::prost::alloc::vec::Vec<ExportNote>,
+}
+/// An authorization policy denies connections from one cluster to an exported service.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Denial {
+    #[prost(message, optional, tag = "1")]
+    pub service: ::core::option::Option<ServiceId>,
+    #[prost(string, tag = "2")]
+    pub client_cluster: ::prost::alloc::string::String,
+    /// The AuthorizationPolicies (namespace/name), separated by commas. Empty if they are unknown.
+    #[prost(string, tag = "3")]
+    pub policies: ::prost::alloc::string::String,
+}
+/// A setting of an export that can make its connections fail.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportNote {
+    #[prost(message, optional, tag = "1")]
+    pub service: ::core::option::Option<ServiceId>,
+    #[prost(string, tag = "2")]
+    pub text: ::prost::alloc::string::String,
+    /// What to do if connections fail. Empty if the setting is an unlikely cause.
+    #[prost(string, tag = "3")]
+    pub next_step: ::prost::alloc::string::String,
 }
 /// One cause for which a resource does not apply as it is written.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1090,6 +1117,28 @@ pub struct MeasuredLink {
     pub sent_segments: u64,
     #[prost(uint64, tag = "11")]
     pub retransmitted_segments: u64,
+    /// The shortest recent round trip. Zero from earlier releases.
+    #[prost(uint32, tag = "12")]
+    pub min_micros: u32,
+    /// The time since the last round trip. Absent from earlier releases.
+    #[prost(uint32, optional, tag = "13")]
+    pub age_millis: ::core::option::Option<u32>,
+    /// Failed probes among the recent ones.
+    #[prost(uint32, tag = "14")]
+    pub loss_percent: u32,
+}
+/// A link whose round trip is far above its baseline.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SlowLink {
+    /// Its two ends, sorted.
+    #[prost(string, repeated, tag = "1")]
+    pub clusters: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint32, tag = "2")]
+    pub round_trip_micros: u32,
+    #[prost(uint32, tag = "3")]
+    pub baseline_micros: u32,
+    #[prost(uint64, tag = "4")]
+    pub since_unix_millis: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GatewayState {
@@ -1138,6 +1187,17 @@ pub struct Calls {
     pub opaque_connections: u32,
     #[prost(uint32, tag = "13")]
     pub failed_opaque_connections: u32,
+    /// The part of `connections` that an east-west gateway opened to test a failing target, and the failed ones of them.
+    #[prost(uint32, tag = "14")]
+    pub trials: u32,
+    #[prost(uint32, tag = "15")]
+    pub failed_trials: u32,
+    /// The sum of the times for which connections were open. Only east-west gateways measure it.
+    #[prost(uint64, tag = "16")]
+    pub open_millis: u64,
+    /// DNS queries for the service after its import was removed.
+    #[prost(uint32, tag = "17")]
+    pub unresolved: u32,
 }
 /// From one server to all others: when something changes, and otherwise every second.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2794,6 +2854,8 @@ pub struct StatusResponse {
     /// The revoked users, agents and certificates of the clusterset's own trust domain.
     #[prost(string, repeated, tag = "40")]
     pub revoked: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "41")]
+    pub slow_links: ::prost::alloc::vec::Vec<SlowLink>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ServerIntermediate {
@@ -3404,6 +3466,150 @@ pub struct CallerTraffic {
     pub interval_millis: u32,
     #[prost(message, repeated, tag = "3")]
     pub calls: ::prost::alloc::vec::Vec<Calls>,
+    /// The part of the service graph that has the same imports.
+    #[prost(message, repeated, tag = "4")]
+    pub edges: ::prost::alloc::vec::Vec<Edge>,
+    /// The imports that were unavailable within the last minute.
+    #[prost(message, repeated, tag = "5")]
+    pub unavailable: ::prost::alloc::vec::Vec<Unavailability>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Unavailability {
+    #[prost(message, optional, tag = "1")]
+    pub service: ::core::option::Option<ServiceId>,
+    /// Within the last minute.
+    #[prost(uint64, tag = "2")]
+    pub millis: u64,
+    /// The code of the problem.
+    #[prost(string, tag = "3")]
+    pub cause: ::prost::alloc::string::String,
+    #[prost(bool, tag = "4")]
+    pub is_ongoing: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LinksRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LinksResponse {
+    /// Only the clusters with current measurements.
+    #[prost(message, repeated, tag = "1")]
+    pub clusters: ::prost::alloc::vec::Vec<ClusterLinks>,
+    #[prost(message, repeated, tag = "2")]
+    pub slow_links: ::prost::alloc::vec::Vec<SlowLink>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ClusterLinks {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    /// Empty if no east-west gateway of the cluster runs.
+    #[prost(message, repeated, tag = "2")]
+    pub links: ::prost::alloc::vec::Vec<MeasuredLink>,
+}
+/// Relative to the clusterset's clock at the time of the request.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Period {
+    #[prost(uint64, tag = "1")]
+    pub since_millis_ago: u64,
+    #[prost(uint64, tag = "2")]
+    pub until_millis_ago: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct IncidentsResponse {
+    /// The latest first.
+    #[prost(message, repeated, tag = "1")]
+    pub incidents: ::prost::alloc::vec::Vec<Incident>,
+    /// Number of earlier incidents in the period.
+    #[prost(uint32, tag = "2")]
+    pub omitted: u32,
+    #[prost(uint64, tag = "3")]
+    pub now_unix_millis: u64,
+    /// The parts of the period in which the server recorded nothing.
+    #[prost(uint64, tag = "4")]
+    pub unrecorded_millis: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Incident {
+    /// The code of the problem.
+    #[prost(string, tag = "1")]
+    pub problem: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub is_critical: bool,
+    #[prost(string, tag = "3")]
+    pub text: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "4")]
+    pub clusters: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "5")]
+    pub start_unix_millis: u64,
+    /// Absent while it lasts.
+    #[prost(uint64, optional, tag = "6")]
+    pub end_unix_millis: ::core::option::Option<u64>,
+    #[prost(message, repeated, tag = "7")]
+    pub impacts: ::prost::alloc::vec::Vec<Impact>,
+    /// Whether there were too many impacts to list all.
+    #[prost(bool, tag = "8")]
+    pub has_more_impacts: bool,
+    /// The changes by operators around it, and those of the affected exports.
+    #[prost(message, repeated, tag = "9")]
+    pub changes: ::prost::alloc::vec::Vec<AuditRecord>,
+    /// The dashboard's page with the charts of that time, relative to `/dashboard/`.
+    #[prost(string, tag = "10")]
+    pub page: ::prost::alloc::string::String,
+}
+/// The effect of an incident on the clients of one service in one cluster.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Impact {
+    #[prost(string, tag = "1")]
+    pub service: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub client_cluster: ::prost::alloc::string::String,
+    /// Calling workloads (namespace/name).
+    #[prost(string, repeated, tag = "3")]
+    pub workloads: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The clusters that served them during the incident.
+    #[prost(string, repeated, tag = "4")]
+    pub served_by: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "5")]
+    pub unavailable_millis: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TransfersResponse {
+    /// The period, extended to the steps of the history.
+    #[prost(uint64, tag = "1")]
+    pub start_unix_millis: u64,
+    #[prost(uint64, tag = "2")]
+    pub end_unix_millis: u64,
+    /// The most bytes first.
+    #[prost(message, repeated, tag = "3")]
+    pub transfers: ::prost::alloc::vec::Vec<Transfer>,
+    /// The parts of the period without reports, by client cluster.
+    #[prost(btree_map = "string, uint64", tag = "4")]
+    pub unrecorded_millis: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
+}
+/// The traffic from the clients in one cluster to a service in another cluster. All names are empty for the sum of small transfers.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Transfer {
+    #[prost(string, tag = "1")]
+    pub service: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub client_cluster: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub client_region: ::prost::alloc::string::String,
+    /// Empty if the client's proxy does not know it.
+    #[prost(string, tag = "4")]
+    pub server_cluster: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub server_region: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "6")]
+    pub connections: u64,
+    #[prost(uint64, tag = "7")]
+    pub requests: u64,
+    /// From the clients, and to them.
+    #[prost(uint64, tag = "8")]
+    pub sent_bytes: u64,
+    #[prost(uint64, tag = "9")]
+    pub received_bytes: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GraphRequest {
@@ -4195,6 +4401,78 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("isthmus.federation.v1.Admin", "Traffic"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns the round trips between all clusters, as measured.
+        pub async fn links(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LinksRequest>,
+        ) -> std::result::Result<tonic::Response<super::LinksResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/isthmus.federation.v1.Admin/Links",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("isthmus.federation.v1.Admin", "Links"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the incidents that the responding server has recorded.
+        pub async fn incidents(
+            &mut self,
+            request: impl tonic::IntoRequest<super::Period>,
+        ) -> std::result::Result<
+            tonic::Response<super::IncidentsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/isthmus.federation.v1.Admin/Incidents",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("isthmus.federation.v1.Admin", "Incidents"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the bytes between clusters that the responding server has recorded.
+        pub async fn transfers(
+            &mut self,
+            request: impl tonic::IntoRequest<super::Period>,
+        ) -> std::result::Result<
+            tonic::Response<super::TransfersResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/isthmus.federation.v1.Admin/Transfers",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("isthmus.federation.v1.Admin", "Transfers"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Streams the edges of the service graph, one message for each reporting cluster.
         pub async fn graph(
             &mut self,
@@ -4457,6 +4735,27 @@ pub mod admin_server {
             &self,
             request: tonic::Request<super::TrafficRequest>,
         ) -> std::result::Result<tonic::Response<super::TrafficResponse>, tonic::Status>;
+        /// Returns the round trips between all clusters, as measured.
+        async fn links(
+            &self,
+            request: tonic::Request<super::LinksRequest>,
+        ) -> std::result::Result<tonic::Response<super::LinksResponse>, tonic::Status>;
+        /// Returns the incidents that the responding server has recorded.
+        async fn incidents(
+            &self,
+            request: tonic::Request<super::Period>,
+        ) -> std::result::Result<
+            tonic::Response<super::IncidentsResponse>,
+            tonic::Status,
+        >;
+        /// Returns the bytes between clusters that the responding server has recorded.
+        async fn transfers(
+            &self,
+            request: tonic::Request<super::Period>,
+        ) -> std::result::Result<
+            tonic::Response<super::TransfersResponse>,
+            tonic::Status,
+        >;
         /// Server streaming response type for the Graph method.
         type GraphStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::ClusterEdges, tonic::Status>,
@@ -5697,6 +5996,135 @@ pub mod admin_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = TrafficSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/isthmus.federation.v1.Admin/Links" => {
+                    #[allow(non_camel_case_types)]
+                    struct LinksSvc<T: Admin>(pub Arc<T>);
+                    impl<T: Admin> tonic::server::UnaryService<super::LinksRequest>
+                    for LinksSvc<T> {
+                        type Response = super::LinksResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LinksRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::links(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = LinksSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/isthmus.federation.v1.Admin/Incidents" => {
+                    #[allow(non_camel_case_types)]
+                    struct IncidentsSvc<T: Admin>(pub Arc<T>);
+                    impl<T: Admin> tonic::server::UnaryService<super::Period>
+                    for IncidentsSvc<T> {
+                        type Response = super::IncidentsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::Period>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::incidents(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = IncidentsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/isthmus.federation.v1.Admin/Transfers" => {
+                    #[allow(non_camel_case_types)]
+                    struct TransfersSvc<T: Admin>(pub Arc<T>);
+                    impl<T: Admin> tonic::server::UnaryService<super::Period>
+                    for TransfersSvc<T> {
+                        type Response = super::TransfersResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::Period>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::transfers(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TransfersSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -12,8 +12,8 @@ const HEAD: &str = "{about-with-newline}\n{usage-heading} {usage}\n\n";
 #[rustfmt::skip]
 const GROUPS: [(&str, &[&str]); 6] = [
     ("Install and maintain", &["install", "join", "upgrade", "uninstall", "token", "members", "snapshot", "recover"]),
-    ("Observe", &["status", "clusters", "services", "traffic", "latency", "top", "dashboard", "audit"]),
-    ("Troubleshoot", &["check", "explain", "analyze", "proxy", "authz", "gather"]),
+    ("Observe", &["status", "clusters", "services", "traffic", "latency", "top", "transfers", "dashboard", "audit"]),
+    ("Troubleshoot", &["check", "incidents", "explain", "analyze", "proxy", "authz", "gather"]),
     ("Move traffic", &["drain", "undrain", "drains", "promote", "failover", "dns"]),
     ("Workloads and trust", &["login", "logout", "inject", "network-policies", "machine", "migrate", "trust", "ca"]),
     ("Other", &["version", "completions"]),

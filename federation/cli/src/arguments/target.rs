@@ -47,6 +47,11 @@ impl TargetArgs {
             _ => host.to_ascii_lowercase(),
         };
 
+        if let Some(corrected) = add_missing_svc(&name) {
+            let cause = format!("{name} does not resolve, because it lacks the label svc");
+            return Err(Failure::new(Kind::NotFound, cause).hint(format!("use {corrected}")));
+        }
+
         let service = parse_service_or_host(&name).map_err(invalid)?;
         if let Some(namespace) = self
             .namespace
@@ -56,13 +61,31 @@ impl TargetArgs {
             return Err(invalid(format!("it is not in the namespace {namespace}")));
         }
 
+        // In a URL, a short name is completed by the search domains of the client's pod.
         let name = name.trim_end_matches('.');
+        let is_short_url = self.service.contains("://") && name.matches('.').count() <= 1;
+        let has_local_domain = name.ends_with(".svc.cluster.local") || name.ends_with(".svc");
+
         Ok(Target {
             service,
             port: self.port.or(port),
             path: path.map(str::to_owned),
-            is_cluster_local: name.ends_with(".svc.cluster.local") || name.ends_with(".svc"),
+            is_cluster_local: has_local_domain || is_short_url,
         })
+    }
+}
+
+/// The full name for `name.namespace.clusterset.local` or `name.namespace.cluster.local`.
+fn add_missing_svc(host: &str) -> Option<String> {
+    let labels: Vec<&str> = host.trim_end_matches('.').split('.').collect();
+    match labels.as_slice() {
+        [
+            name,
+            namespace,
+            domain @ ("clusterset" | "cluster"),
+            "local",
+        ] if *namespace != "svc" => Some(format!("{name}.{namespace}.svc.{domain}.local")),
+        _ => None,
     }
 }
 
@@ -126,7 +149,7 @@ mod tests {
             ("echo.demo:8080/a", Some(8080), Some("/a"), false),
             ("http://echo.demo.svc.clusterset.local", Some(80), None, false),
             ("https://echo.demo.svc/Cart?id=1#top", Some(443), Some("/Cart?id=1"), true),
-            ("postgres://app:secret@echo.demo:5432/shop", Some(5432), Some("/shop"), false),
+            ("postgres://app:secret@echo.demo:5432/shop", Some(5432), Some("/shop"), true),
         ];
 
         for (text, port, path, is_cluster_local) in cases {
@@ -145,11 +168,20 @@ mod tests {
     }
 
     #[test]
+    fn name_without_svc_is_corrected() {
+        let failure = parse("http://echo.demo.clusterset.local/a", None).unwrap_err();
+        assert_eq!(
+            failure.next_step(),
+            Some("use echo.demo.svc.clusterset.local")
+        );
+    }
+
+    #[test]
     fn namespace_completes_a_short_name_only() {
         assert_eq!(parse("echo", Some("demo")), parse("demo/echo", None));
         assert_eq!(
             parse("http://echo:80", Some("demo")),
-            parse("demo/echo:80", None)
+            parse("http://echo.demo", None)
         );
         assert!(parse("echo", None).is_err());
         assert!(parse("shop/echo", Some("demo")).is_err());

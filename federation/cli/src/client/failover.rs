@@ -75,7 +75,8 @@ impl Client {
         Ok(self.call(self.admin.status()).await?.drains_are_last_resort)
     }
 
-    async fn call_if_supported<T>(
+    /// `None` if the server is of a release without this call.
+    pub async fn call_if_supported<T>(
         &self,
         call: impl Future<Output = Result<T, ClientError>>,
     ) -> Result<Option<T>, Failure> {
@@ -115,7 +116,7 @@ pub fn demand_from_traffic(traffic: TrafficResponse) -> Result<Demand, Failure> 
     Ok(demand)
 }
 
-fn invalid_response(error: ConvertError) -> Failure {
+pub(crate) fn invalid_response(error: ConvertError) -> Failure {
     Failure::new(
         Kind::Refused,
         format!("a server sent an invalid response: {error}"),

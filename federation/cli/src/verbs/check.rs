@@ -10,6 +10,7 @@ use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use super::connectivity::{self, Experiment, Outcome, Path, Results};
+use super::drains::{self, DrainNote};
 use super::risks::{self, Risk};
 use super::status;
 
@@ -52,6 +53,9 @@ pub struct Check {
     /// What the loss of a region would do. No problems, because nothing has failed yet.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub risks: Vec<Risk>,
+    /// The drains of clusters, services and zones. No problems, because an operator began them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub drains: Vec<DrainNote>,
     /// The requests between clusters, with `--connectivity`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub connectivity: Vec<Path>,
@@ -147,6 +151,7 @@ async fn wait_for_health(client: &Client, options: Options) -> Result<Check, Fai
                 Some(voters).filter(|voters| *voters < 3 && !options.critical_only);
             Check {
                 too_few_servers,
+                drains: status.drains,
                 ..Check::new(status.problems, options)
             }
         });
@@ -235,6 +240,7 @@ impl Report for Check {
             ));
         }
 
+        text.push_str(&drains::describe_notes(&self.drains));
         text.extend(self.too_few_servers.map(too_few_servers));
         text.extend(self.risks.iter().map(Risk::to_text));
         for service in &self.unreachable_headless {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use federation_api::convert::drain::ActiveDrain;
 use federation_model::{DrainScope, Traffic};
 use serde::Serialize;
 
@@ -41,6 +42,46 @@ pub struct DrainRow {
     /// The connections that the east-west gateways still have to the drained endpoints, if the
     /// agent reports them.
     pub open_connections: Option<u32>,
+}
+
+/// A drain, as `status` and `check` mention it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct DrainNote {
+    #[serde(flatten)]
+    pub target: Drained,
+    /// The share of the normal traffic at the end, in percent.
+    pub target_percent: u8,
+}
+
+/// Empty if the server does not list drains, because its health matters more.
+pub(super) async fn fetch_notes(client: &Client) -> Vec<DrainNote> {
+    let response = client.admin.drains().await.unwrap_or_default();
+    let drains = response.drains.into_iter().map(ActiveDrain::try_from);
+
+    let drains = drains.flatten().filter(|it| it.drain.to != Traffic::ALL);
+    let notes = drains.map(|it| DrainNote {
+        target: Drained::new(&it.cluster, &it.scope, None),
+        target_percent: it.drain.to.get(),
+    });
+    notes.collect()
+}
+
+pub(super) fn describe_notes(notes: &[DrainNote]) -> String {
+    let describe = |note: &DrainNote| {
+        let part = note.target.part().map(|part| format!("{part} of "));
+        format!(
+            "Note: {}{} is drained to {} %\n",
+            part.unwrap_or_default(),
+            note.target.cluster,
+            note.target_percent
+        )
+    };
+
+    let mut text: String = notes.iter().map(describe).collect();
+    if !text.is_empty() {
+        text.push_str("    next: isthmus drains\n");
+    }
+    text
 }
 
 /// Reads the drains.

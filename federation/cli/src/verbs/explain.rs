@@ -22,6 +22,7 @@ use federation_model::spelling::{nearest, suggestion};
 use federation_model::{ClusterId, Export, ExportKind, Import, RoundTrip, ServiceId};
 use serde::Serialize;
 
+pub(super) use self::causes::lacks_namespace;
 pub use self::causes::{Causes, IgnoredRow};
 pub(super) use self::command::run;
 pub use self::endpoints::EndpointRow;
@@ -85,6 +86,8 @@ pub enum Outcome {
     NoNamespace,
     /// The service does not have the requested port.
     NoPort,
+    /// The name is that of the client cluster's own Service, which has no ready endpoints.
+    NoLocalEndpoints,
 }
 
 /// One exporting cluster.
@@ -167,11 +170,24 @@ pub async fn fetch(
     from: &ClusterId,
 ) -> Result<Explanation, Failure> {
     let (mut all, mut visible) = catalogs(client, from).await?;
-    if declares_capacity(&all.view, service) {
-        all.demand = client.demand(Some(service)).await?;
+    let imported = imported_service(&all, service);
+    if declares_capacity(&all.view, &imported) {
+        all.demand = client.demand(Some(&imported)).await?;
     }
     visible.throughput = client.throughput(Some(from)).await;
     Ok(report(&all, &visible, service, from))
+}
+
+/// The Service `NAME-clusterset` stands for the import of `NAME`, unless it is exported itself.
+fn imported_service(all: &CatalogView, typed: &ServiceId) -> ServiceId {
+    let name = typed.name.as_str().strip_suffix("-clusterset");
+    match name.and_then(|name| name.parse().ok()) {
+        Some(name) if !all.view.exports.contains_key(typed) => ServiceId {
+            namespace: typed.namespace.clone(),
+            name,
+        },
+        _ => typed.clone(),
+    }
 }
 
 /// Reads the whole catalog, and the part that cluster `from` may see.
@@ -201,6 +217,7 @@ pub fn report(
     service: &ServiceId,
     from: &ClusterId,
 ) -> Explanation {
+    let service = &imported_service(all, service);
     let mut exports: Vec<&Export> = all
         .view
         .exports
@@ -244,7 +261,7 @@ pub fn report(
     let outcome = match &import {
         None if exports.is_empty() => Outcome::NotExported,
         None => Outcome::OutOfScope,
-        Some(_) if causes::lacks_namespace(all, service, from) => Outcome::NoNamespace,
+        Some(_) if lacks_namespace(all, service, from) => Outcome::NoNamespace,
         Some(_) if has_no_endpoints => Outcome::NoReadyEndpoints,
         Some(_) => routing_outcome(&ports, unhealthy),
     };

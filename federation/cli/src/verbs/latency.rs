@@ -1,13 +1,22 @@
 //! `latency`: the round-trip times between the east-west gateways of all clusters.
 
+use std::collections::BTreeMap;
+
+use federation_api::convert::measurements::link_from_wire;
+use federation_api::federation::LinksResponse;
+use federation_health::SlowLink;
+use federation_health::measurements::LinkSample;
 use federation_model::link::Percentiles;
-use federation_model::{ClusterId, Link, RoundTrip};
+use federation_model::{ClusterId, Link};
 use serde::Serialize;
 
 use crate::catalog::CatalogView;
-use crate::client::Client;
+use crate::client::{Client, invalid_response};
 use crate::failure::Failure;
-use crate::output::{Report, Table};
+use crate::output::{Report, Table, format_age, format_micros};
+
+/// The table has the age of a round trip from this age, in milliseconds.
+const SHOWN_AGE_MILLIS: u32 = 15_000;
 
 /// The matrix of round trips.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -15,6 +24,8 @@ pub struct Latency {
     pub clusters: Vec<ClusterId>,
     /// One row for each direction that is measured.
     pub links: Vec<LinkRow>,
+    /// The links that are far slower than usual.
+    pub slow_links: Vec<SlowLink>,
 }
 
 /// What the probes of one cluster measure.
@@ -26,16 +37,22 @@ pub struct LinkRow {
     pub to: ClusterId,
     pub reachable: bool,
     /// In microseconds; absent while the link is down.
-    pub round_trip_micros: Option<Percentiles>,
+    pub round_trip_micros: Option<Percentiles<u32>>,
+    /// The time since the last round trip. If it is absent, the values are rounded and can be old.
+    pub age_millis: Option<u32>,
     /// Unanswered probes, in percent.
     pub loss_percent: u8,
     /// The relay in use; absent for a direct link.
     pub relay: Option<ClusterId>,
 }
 
-/// Reads the links from the catalog.
+/// Reads the links from the catalog, and their present measurements.
 pub async fn fetch(client: &Client) -> Result<Latency, Failure> {
-    Ok(report(&client.catalog(None).await?))
+    let mut latency = report(&client.catalog(None).await?);
+    if let Some(measured) = client.call_if_supported(client.admin.links()).await? {
+        latency.add_measurements(measured)?;
+    }
+    Ok(latency)
 }
 
 /// Creates the report from the whole catalog. The last measurements of an expired cluster are left
@@ -59,34 +76,88 @@ pub fn report(catalog: &CatalogView) -> Latency {
     Latency {
         clusters: clusters.keys().cloned().collect(),
         links,
+        slow_links: Vec::new(),
     }
 }
 
 fn row(from: &ClusterId, to: &ClusterId, link: &Link) -> LinkRow {
     let reachable = link.is_reachable();
+    let micros = link
+        .round_trip
+        .map(|Percentiles { p50, p90, p99 }| Percentiles {
+            p50: p50.micros(),
+            p90: p90.micros(),
+            p99: p99.micros(),
+        });
+
     LinkRow {
         from: from.clone(),
         to: to.clone(),
         reachable,
-        round_trip_micros: if reachable { link.round_trip } else { None },
+        round_trip_micros: if reachable { micros } else { None },
+        age_millis: None,
         loss_percent: link.loss_percent,
         relay: link.relays.first().cloned(),
     }
 }
 
+impl Latency {
+    /// Replaces the values of the catalog, which change only in large steps.
+    pub fn add_measurements(&mut self, measured: LinksResponse) -> Result<(), Failure> {
+        for cluster in measured.clusters {
+            // A cluster without a running gateway measures nothing.
+            if cluster.links.is_empty() {
+                self.links
+                    .retain(|row| row.from.as_str() != cluster.cluster);
+            }
+
+            let samples = cluster.links.into_iter().map(link_from_wire);
+            let samples: Result<BTreeMap<_, _>, _> = samples.collect();
+            let samples = samples.map_err(invalid_response)?;
+
+            let rows = self.links.iter_mut();
+            for row in rows.filter(|row| row.from.as_str() == cluster.cluster) {
+                if let Some(sample) = samples.get(&row.to) {
+                    row.set_measurement(sample);
+                }
+            }
+        }
+
+        let slow_links = measured.slow_links.into_iter().map(SlowLink::try_from);
+        self.slow_links = slow_links
+            .collect::<Result<_, _>>()
+            .map_err(invalid_response)?;
+        Ok(())
+    }
+}
+
 impl LinkRow {
+    fn set_measurement(&mut self, sample: &LinkSample) {
+        let micros = sample.round_trip_micros;
+        let micros = micros.map(|[p50, p90, p99]| Percentiles { p50, p90, p99 });
+
+        self.reachable = sample.reachable;
+        self.round_trip_micros = if sample.reachable { micros } else { None };
+        self.age_millis = sample.age_ms;
+        self.loss_percent = sample.loss_percent;
+    }
+
     fn to_cell(&self) -> String {
         if !self.reachable {
             return "down".to_owned();
         }
 
-        let median: Option<RoundTrip> = self.round_trip_micros.map(|it| it.p50);
-        let mut parts = Vec::from_iter(median.map(|median| median.to_string()));
+        let mut parts = Vec::from_iter(self.round_trip_micros.map(|it| format_micros(it.p50)));
         parts.extend(self.relay.iter().map(|relay| format!("via {relay}")));
         if self.loss_percent > 0 {
             parts.push(format!("{} % lost", self.loss_percent));
         }
 
+        match self.age_millis {
+            Some(age @ SHOWN_AGE_MILLIS..) => parts.push(format!("{} old", format_age(age.into()))),
+            None if self.round_trip_micros.is_some() => parts.push("age unknown".to_owned()),
+            _ => {}
+        }
         parts.join(", ")
     }
 }
@@ -108,9 +179,15 @@ impl Report for Latency {
             table.row([from.to_string()].into_iter().chain(cells));
         }
 
-        format!(
+        let mut text = format!(
             "Median round trip between east-west gateways:\n{}",
             table.to_text()
-        )
+        );
+        text.extend(
+            self.slow_links
+                .iter()
+                .map(|link| format!("Warning: {link}\n")),
+        );
+        text
     }
 }

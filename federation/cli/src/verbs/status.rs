@@ -12,6 +12,7 @@ use federation_model::UnixMillis;
 use futures::future::join_all;
 use serde::Serialize;
 
+use super::drains::{self, DrainNote};
 use super::members::MemberList;
 use crate::client::{Client, client_failure};
 use crate::failure::Failure;
@@ -46,6 +47,9 @@ pub struct Status {
     pub watchers: u32,
     /// All servers.
     pub servers: Vec<ServerRow>,
+    /// The drains of clusters, services and zones. They are no problems, but are easily forgotten.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub drains: Vec<DrainNote>,
 }
 
 /// One federation server.
@@ -137,7 +141,12 @@ pub async fn fetch(client: &Client) -> Result<Status, Failure> {
             }
         });
 
-    Ok(Status::new(first, join_all(servers).await))
+    let mut status = Status::new(first, join_all(servers).await);
+    // Without a leader, the call would only wait.
+    if status.leader.is_some() {
+        status.drains = drains::fetch_notes(client).await;
+    }
+    Ok(status)
 }
 
 /// Compares the clock of this machine with a status that has just arrived.
@@ -174,6 +183,7 @@ impl Status {
             watchers: watchers.sum(),
             clusterset: first.clusterset,
             servers,
+            drains: Vec::new(),
         }
     }
 }
@@ -254,6 +264,11 @@ fn problems(first: &StatusResponse, servers: &[ServerRow]) -> Vec<Finding> {
             .calls
             .iter()
             .filter_map(|calls| calls.clone().try_into().ok())
+            .collect(),
+        slow_links: first
+            .slow_links
+            .iter()
+            .filter_map(|link| link.clone().try_into().ok())
             .collect(),
         conflicts: first.conflicting_services,
         proxies: first
@@ -386,7 +401,8 @@ impl Report for Status {
             table.row(cells);
         }
 
-        text + &table.to_text()
+        text.push_str(&table.to_text());
+        text + &drains::describe_notes(&self.drains)
     }
 }
 

@@ -4,15 +4,19 @@ use std::cmp::Reverse;
 use std::io::IsTerminal;
 use std::time::Duration;
 
+use federation_api::federation::TrafficRequest;
 use federation_model::edge::Security;
 use federation_model::graph::{Graph, Node, Traffic};
 use federation_model::traffic::TrafficReport;
 use serde::Serialize;
 
+use super::traffic::{UnavailableRow, unavailable_rows};
 use crate::arguments::{Format, TopArgs, TopOrder};
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
-use crate::output::{Report, Table, format_bytes, format_micros, format_share, note, print_frame};
+use crate::output::{
+    Report, Table, format_bytes, format_count, format_micros, format_share, note, print_frame,
+};
 
 /// Agents report at this interval.
 const WATCH_INTERVAL: Duration = Duration::from_secs(5);
@@ -24,6 +28,8 @@ pub struct Top<'a> {
     /// Whether a limit dropped some traffic.
     truncated: bool,
     rows: Vec<Row<'a>>,
+    /// Within the last minute. These imports have no traffic during their outages.
+    unavailable: Vec<UnavailableRow>,
 }
 
 /// The traffic that a node serves: all of it, or that of one client.
@@ -50,7 +56,10 @@ pub(super) async fn run(
         let clusters: Result<Vec<_>, _> =
             clusters.into_iter().map(TrafficReport::try_from).collect();
         let clusters = clusters.map_err(|error| Failure::new(Kind::Refused, error.to_string()))?;
-        let top = Top::new(&clusters, arguments);
+        let top = Top {
+            unavailable: fetch_unavailable(client, arguments).await?,
+            ..Top::new(&clusters, arguments)
+        };
         let is_open = print_frame(&top, format, clears)?;
 
         if top.truncated {
@@ -65,6 +74,24 @@ pub(super) async fn run(
 
         tokio::time::sleep(WATCH_INTERVAL).await;
     }
+}
+
+async fn fetch_unavailable(
+    client: &Client,
+    arguments: &TopArgs,
+) -> Result<Vec<UnavailableRow>, Failure> {
+    let caller = arguments.cluster.as_ref().map(ToString::to_string);
+    let request = TrafficRequest {
+        service: None,
+        caller: caller.unwrap_or_default(),
+    };
+    let traffic = client.call(client.admin.traffic(request)).await?;
+
+    let mut rows = unavailable_rows(&traffic.callers)?;
+    if let Some(namespace) = &arguments.namespace {
+        rows.retain(|row| row.service.starts_with(&format!("{namespace}/")));
+    }
+    Ok(rows)
 }
 
 impl<'a> Top<'a> {
@@ -120,12 +147,23 @@ impl<'a> Top<'a> {
             range: arguments.range.as_str(),
             truncated: clusters.iter().any(|cluster| cluster.is_truncated),
             rows,
+            unavailable: Vec::new(),
         }
     }
 }
 
 impl Report for Top<'_> {
     fn to_text(&self) -> String {
+        let mut text = String::from_iter(self.unavailable.iter().map(UnavailableRow::to_text));
+        if !self.rows.is_empty() || text.is_empty() {
+            text.push_str(&self.table_text());
+        }
+        text
+    }
+}
+
+impl Top<'_> {
+    fn table_text(&self) -> String {
         let Some(first) = self.rows.first() else {
             return format!(
                 "No traffic within {}. Sidecars report all their traffic only with the chart value telemetry.enabled\n",
@@ -133,7 +171,9 @@ impl Report for Top<'_> {
             );
         };
 
-        let figures = ["RATE/MIN", "FAILED", "P50", "P95", "P99", "DATA/S", "MTLS"];
+        let figures = [
+            "RATE/MIN", "FAILED", "P50", "P95", "P99", "DATA/S", "OPEN", "MTLS",
+        ];
         let mut table = Table::new(&match first.client {
             Some(_) => [&["CLIENT", "SERVER"][..], &figures].concat(),
             None => [&["NAME"][..], &figures, &["OUTBOUND/MIN"]].concat(),
@@ -158,7 +198,7 @@ impl Report for Top<'_> {
     }
 }
 
-fn cells(traffic: &Traffic) -> [String; 7] {
+fn cells(traffic: &Traffic) -> [String; 8] {
     let figures = traffic.figures();
     let [p50, p95, p99] = figures
         .latency_micros
@@ -191,16 +231,11 @@ fn cells(traffic: &Traffic) -> [String; 7] {
         p95,
         p99,
         data,
+        format_count(figures.open_connections),
         mtls.to_owned(),
     ]
 }
 
-/// As on the dashboard: `<0.1`, `4.5`, `120`.
 fn format_rate(traffic: &Traffic) -> String {
-    match traffic.figures().per_minute {
-        0.0 => String::new(),
-        ..0.05 => "<0.1".to_owned(),
-        rate @ ..10.0 => ((rate * 10.0).round() / 10.0).to_string(),
-        rate => rate.round().to_string(),
-    }
+    format_count(traffic.figures().per_minute)
 }

@@ -1,25 +1,42 @@
 //! `traffic`: the calls and the data between clusters within the last minute.
 
-use std::collections::BTreeMap;
+mod text;
 
-use federation_api::convert::traffic::import_from_wire;
+use std::collections::{BTreeMap, BTreeSet};
+
+use federation_api::convert::traffic::report_from_wire;
 use federation_api::federation::{CallerTraffic, Flow, TrafficRequest, TrafficResponse};
 use federation_model::spelling::{nearest_service, suggestion};
-use federation_model::traffic::{TrafficStats, whole_per_minute};
+use federation_model::traffic::{ImportKey, TrafficReport, TrafficStats, whole_per_minute};
 use federation_model::{ClusterId, ServiceId};
 use serde::Serialize;
 
-use crate::client::Client;
-use crate::failure::{Failure, Kind};
-use crate::output::{Report, Table, format_bytes, format_micros, format_share, note};
+use crate::client::{Client, invalid_response};
+use crate::failure::Failure;
+use crate::output::{format_age, note};
 
 /// The calls between clusters.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Traffic {
     /// One row per calling cluster, service and serving cluster.
     pub calls: Vec<TrafficRow>,
     /// One row per direction between two clusters. Empty in the report of one service.
     pub links: Vec<LinkRow>,
+    /// No proxy counts the calls to these imports during their outages.
+    pub unavailable: Vec<UnavailableRow>,
+}
+
+/// An import that was unavailable within the last minute.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct UnavailableRow {
+    /// The calling cluster.
+    pub from: String,
+    pub service: String,
+    /// The part of the last minute.
+    pub millis: u64,
+    /// The code of the problem.
+    pub cause: String,
+    pub is_ongoing: bool,
 }
 
 /// The data from one cluster to another: the requests of its clients, and the responses of its
@@ -38,10 +55,12 @@ pub struct LinkRow {
 
 /// Calls from one cluster to one service. Rates are per minute, because many services have less
 /// than one call per second.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub struct TrafficRow {
     /// The calling cluster.
     pub from: String,
+    /// `namespace/name` of the known calling workloads.
+    pub workloads: BTreeSet<String>,
     pub service: String,
     /// The cluster that served the calls; absent if unknown.
     pub served_by: Option<String>,
@@ -52,6 +71,8 @@ pub struct TrafficRow {
     pub requests_per_minute: u64,
     /// New connections per minute.
     pub connections_per_minute: u64,
+    /// The average number of open connections at the east-west gateways.
+    pub open_connections: f64,
     /// Failed requests or connections, in thousandths.
     pub failed_share: u32,
     /// Percentiles of the latency in microseconds, if measured. Without requests: until the first
@@ -95,28 +116,13 @@ pub async fn fetch(
 
 /// Creates the report from the response of a server.
 pub fn report(TrafficResponse { callers, flows }: TrafficResponse) -> Result<Traffic, Failure> {
-    let mut calls = Vec::new();
-    for CallerTraffic {
-        caller,
-        interval_millis,
-        calls: of_caller,
-    } in callers
-    {
-        let of_caller: Result<BTreeMap<_, _>, _> =
-            of_caller.into_iter().map(import_from_wire).collect();
-        let of_caller =
-            of_caller.map_err(|error| Failure::new(Kind::Refused, error.to_string()))?;
-        let successful = of_caller.iter().filter(|(_, stats)| stats.has_calls());
+    let unavailable = unavailable_rows(&callers)?;
 
-        calls.extend(successful.map(|((service, target), stats)| {
-            row(
-                &caller,
-                service,
-                target.as_ref(),
-                stats,
-                interval_millis.max(1),
-            )
-        }));
+    let mut calls = Vec::new();
+    for of_caller in callers {
+        let interval_ms = of_caller.interval_millis.max(1);
+        let traffic = report_from_wire(interval_ms, of_caller.calls, of_caller.edges, false);
+        calls.extend(rows(&of_caller.caller, &traffic.map_err(invalid_response)?));
     }
 
     let link = |Flow {
@@ -134,13 +140,66 @@ pub fn report(TrafficResponse { callers, flows }: TrafficResponse) -> Result<Tra
     Ok(Traffic {
         calls,
         links: flows.into_iter().map(link).collect(),
+        unavailable,
     })
+}
+
+pub(super) fn unavailable_rows(callers: &[CallerTraffic]) -> Result<Vec<UnavailableRow>, Failure> {
+    let mut rows = Vec::new();
+    for of_caller in callers {
+        for outage in &of_caller.unavailable {
+            let service = ServiceId::try_from(outage.service.clone().unwrap_or_default());
+            rows.push(UnavailableRow {
+                from: of_caller.caller.clone(),
+                service: service.map_err(invalid_response)?.to_string(),
+                millis: outage.millis,
+                cause: outage.cause.clone(),
+                is_ongoing: outage.is_ongoing,
+            });
+        }
+    }
+    Ok(rows)
+}
+
+impl UnavailableRow {
+    pub(super) fn to_text(&self) -> String {
+        format!(
+            "{} was unavailable in {} for {} of the last minute{} [{}]\n",
+            self.service,
+            self.from,
+            format_age(self.millis),
+            if self.is_ongoing {
+                ", and still is"
+            } else {
+                ""
+            },
+            self.cause
+        )
+    }
+}
+
+fn rows(caller: &str, traffic: &TrafficReport) -> Vec<TrafficRow> {
+    let mut workloads: BTreeMap<ImportKey, BTreeSet<String>> = BTreeMap::new();
+    for edge in traffic.edges.keys() {
+        if let Some((import, name)) = edge.import().zip(edge.source.qualified_name()) {
+            workloads.entry(import).or_default().insert(name);
+        }
+    }
+
+    let used = traffic
+        .imports
+        .iter()
+        .filter(|(_, stats)| stats.has_calls());
+    used.map(|(import, stats)| TrafficRow {
+        workloads: workloads.remove(import).unwrap_or_default(),
+        ..row(caller, import, stats, traffic.interval_ms)
+    })
+    .collect()
 }
 
 fn row(
     from: &str,
-    service: &ServiceId,
-    served_by: Option<&ClusterId>,
+    (service, served_by): &ImportKey,
     stats: &TrafficStats,
     interval_ms: u32,
 ) -> TrafficRow {
@@ -150,91 +209,17 @@ fn row(
     TrafficRow {
         from: from.to_owned(),
         service: service.to_string(),
-        served_by: served_by.map(ToString::to_string),
+        workloads: BTreeSet::new(),
+        served_by: served_by.as_ref().map(ToString::to_string),
         per_minute: per_minute(stats.calls()),
         requests_per_minute: per_minute(stats.requests),
         connections_per_minute: per_minute(stats.connections),
+        open_connections: stats.figures(interval_ms).open_connections,
         failed_share: stats.failed_share().unwrap_or_default(),
         p50_micros: stats.latencies.percentile(50),
         p95_micros: stats.latencies.percentile(95),
         p99_micros: stats.latencies.percentile(99),
         sent_bytes_per_second: per_second(stats.bytes_sent),
         received_bytes_per_second: per_second(stats.bytes_received),
-    }
-}
-
-impl Report for Traffic {
-    fn to_text(&self) -> String {
-        if self.links.is_empty() {
-            return self.calls_text();
-        }
-
-        let mut links = Table::new(&["FROM", "TO", "BYTES/S", "RETRANSMITTED"]);
-        for link in &self.links {
-            let retransmitted = link
-                .retransmitted_ppm
-                .map(|ppm| format!("{:.2} %", f64::from(ppm) / 10_000.0));
-
-            links.row([
-                link.from.clone(),
-                link.to.clone(),
-                format_bytes(link.bytes_per_second),
-                retransmitted.unwrap_or_default(),
-            ]);
-        }
-
-        format!(
-            "{}\nBetween clusters:\n{}",
-            self.calls_text(),
-            links.to_text()
-        )
-    }
-}
-
-impl Traffic {
-    fn calls_text(&self) -> String {
-        if self.calls.is_empty() {
-            return "No traffic in the last minute\n".to_owned();
-        }
-
-        let headings = [
-            "FROM",
-            "SERVICE",
-            "SERVED BY",
-            "RATE/MIN",
-            "REQ/MIN",
-            "CONN/MIN",
-            "FAILED",
-            "P50",
-            "P95",
-            "P99",
-            "SENT/S",
-            "RECEIVED/S",
-        ];
-
-        let mut table = Table::new(&headings);
-        for row in &self.calls {
-            let time = |micros: Option<u32>| micros.map(format_micros).unwrap_or_default();
-
-            let requests = Some(row.requests_per_minute).filter(|requests| *requests > 0);
-            table.row([
-                row.from.clone(),
-                row.service.clone(),
-                row.served_by.clone().unwrap_or_default(),
-                row.per_minute.to_string(),
-                requests
-                    .map(|requests| requests.to_string())
-                    .unwrap_or_default(),
-                row.connections_per_minute.to_string(),
-                format_share(row.failed_share),
-                time(row.p50_micros),
-                time(row.p95_micros),
-                time(row.p99_micros),
-                format_bytes(row.sent_bytes_per_second),
-                format_bytes(row.received_bytes_per_second),
-            ]);
-        }
-
-        table.to_text()
     }
 }

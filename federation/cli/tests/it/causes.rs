@@ -1,13 +1,16 @@
 //! What `explain` makes of the reports of the agents.
 
+use std::sync::Arc;
+
 use federation_cli::arguments::TargetArgs;
 use federation_cli::catalog::CatalogView;
 use federation_cli::output::Report;
-use federation_cli::verbs::explain;
-use federation_health::diagnostics::PortMapping;
+use federation_cli::verbs::{dns, explain};
+use federation_health::diagnostics::{ExportNote, PortMapping};
 use federation_health::{CallHealth, Cause, Diagnostics, HealthState, IgnoredResource};
 use federation_model::policy::Scope;
 use federation_model::testing::parse;
+use federation_model::{ClusterId, ServiceId};
 
 use crate::sample::{catalog, visible_to};
 
@@ -35,6 +38,10 @@ fn reporting(cluster: &str, diagnostics: Diagnostics) -> CatalogView {
 fn explain_corrects_the_name_the_domain_and_the_port() {
     for (service, expected) in [
         ("demo/whoaim", "hint: did you mean demo/whoami?"),
+        (
+            "whoami-clusterset.demo.svc.cluster.local",
+            "whoami.demo.svc.clusterset.local is reachable",
+        ),
         ("whoami/demo", "hint: did you mean demo/whoami?"),
         (
             "whoami.demo.svc.cluster.local",
@@ -86,6 +93,17 @@ fn explain_names_the_invalid_export_and_the_missing_namespace() {
         text.contains("hint: in east, run: kubectl create namespace demo"),
         "{text}"
     );
+
+    let answer = dns::report(
+        &all,
+        &visible_to("east"),
+        "whoami.demo",
+        "A",
+        &parse("east"),
+    );
+    let answer = answer.unwrap();
+    assert_eq!(answer.code, Some("NXDOMAIN"));
+    assert!(answer.reason.contains("kubectl create namespace demo"));
 }
 
 #[test]
@@ -125,4 +143,80 @@ fn explain_names_the_target_port_and_never_refers_to_check() {
             );
         }
     }
+}
+
+#[test]
+fn explain_prefers_a_known_cause_to_the_target_port() {
+    let service = parse("demo/whoami");
+    let mapping = PortMapping {
+        port: 80.try_into().unwrap(),
+        target: 9999.try_into().unwrap(),
+    };
+    let with_port = Diagnostics {
+        target_ports: [(parse("demo/whoami"), [mapping].into())].into(),
+        ..Diagnostics::default()
+    };
+
+    let denying = Diagnostics {
+        denials: [(
+            (parse("demo/whoami"), parse("east")),
+            "demo/strict".to_owned(),
+        )]
+        .into(),
+        ..with_port.clone()
+    };
+    let misconfigured = Diagnostics {
+        export_notes: vec![ExportNote {
+            service: parse("demo/whoami"),
+            text: "no pod has a proxy".to_owned(),
+            next_step: Some("remove the annotation".to_owned()),
+        }],
+        ..with_port
+    };
+
+    let mut visible = visible_to("east");
+    let mut health = CallHealth {
+        state: HealthState::Down,
+        cause: None,
+        clusters: vec![parse("west")],
+        since: None,
+    };
+    for (reported, cause, expected) in [
+        (
+            denying,
+            Cause::PolicyDenied,
+            "the AuthorizationPolicy demo/strict",
+        ),
+        (
+            misconfigured,
+            Cause::ConnectionsFail,
+            "hint: remove the annotation",
+        ),
+    ] {
+        health.cause = Some(cause);
+        visible
+            .unhealthy_calls
+            .insert(ServiceId::clone(&service), health.clone());
+
+        let text = output(&reporting("west", reported), &visible, "demo/whoami");
+        assert!(
+            text.contains(expected) && !text.contains("targetPort"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn local_name_without_local_endpoints_is_not_reachable() {
+    let mut all = catalog();
+    let service: ServiceId = parse("demo/whoami");
+    let exports = all.view.exports.get_mut(&service).unwrap();
+    let exports = Arc::make_mut(exports);
+    let own = exports.get_mut(&parse::<ClusterId>("east")).unwrap();
+    Arc::make_mut(own).localities.clear();
+
+    let text = output(&all, &visible_to("east"), "whoami.demo.svc.cluster.local");
+    let summary = "whoami.demo.svc.cluster.local has no ready endpoints in cluster east";
+    assert!(text.starts_with(summary), "{text}");
+    assert!(output(&all, &visible_to("east"), "whoami.demo").contains("is reachable"));
 }

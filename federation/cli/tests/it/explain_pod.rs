@@ -106,7 +106,8 @@ fn agent_of_an_older_release_lists_endpoints_only() {
 
 async fn run(arguments: &[&str]) -> Failure {
     let arguments = ["isthmus", "explain", "shop/web"].iter().chain(arguments);
-    verbs::run(Arguments::try_parse_from(arguments).unwrap())
+    // Without optimization, copies of this future would fill the stack of a test.
+    Box::pin(verbs::run(Arguments::try_parse_from(arguments).unwrap()))
         .await
         .unwrap_err()
 }

@@ -11,6 +11,7 @@ mod explain_gateway;
 mod explain_pod;
 mod fake_cluster;
 mod global_dns;
+mod history;
 mod migrate;
 mod pages;
 mod paths;

@@ -450,6 +450,8 @@ fn traffic_shows_rates_and_latencies() {
     });
 
     let east = CallerTraffic {
+        edges: Vec::new(),
+        unavailable: Vec::new(),
         caller: "east".to_owned(),
         interval_millis: 5_000,
         calls: calls.into(),

@@ -98,6 +98,8 @@ fn demand_of_an_earlier_server_is_the_sum_over_all_exporters() {
     });
 
     let east = CallerTraffic {
+        edges: Vec::new(),
+        unavailable: Vec::new(),
         caller: "east".to_owned(),
         interval_millis: 5_000,
         calls: calls.into(),

@@ -22,6 +22,11 @@ impl Problem {
             | Self::MixedVersions { .. } => "isthmus members".to_owned(),
             Self::DataLost { .. } => "isthmus recover --context CONTEXT".to_owned(),
             Self::RolledBack { .. } => "isthmus audit".to_owned(),
+            Self::LinkSlow(_)
+            | Self::Local(LocalFailure {
+                kind: FailureKind::LinkLossy,
+                ..
+            }) => "isthmus latency".to_owned(),
             Self::DrainLost { cluster, scope } => {
                 let option = match scope.parse() {
                     Ok(DrainScope::Service(service)) => format!(" --service {service}"),
@@ -185,6 +190,7 @@ impl fmt::Display for Problem {
                 )
             }
             Self::Calls(calls) => calls.fmt(f),
+            Self::LinkSlow(link) => link.fmt(f),
             Self::DiskFull { server } => {
                 write!(f, "the disk of server {server} is full: it rejects changes")
             }

@@ -32,7 +32,7 @@ pub enum NodeKind {
     Workload,
     /// An external service.
     External,
-    /// Pods without a sidecar, or clients outside of the clusters.
+    /// A client or server whose pod no proxy knows.
     Unknown,
 }
 

@@ -15,13 +15,15 @@ impl TimeRange {
         seconds: 60,
         name: "1m",
     };
+    /// A quarter of an hour.
+    pub const QUARTER: Self = Self {
+        seconds: 900,
+        name: "15m",
+    };
     /// All ranges, the shortest first.
     pub const ALL: [Self; 4] = [
         Self::MINUTE,
-        Self {
-            seconds: 900,
-            name: "15m",
-        },
+        Self::QUARTER,
         Self {
             seconds: 3_600,
             name: "1h",

@@ -6,8 +6,12 @@ use std::time::Duration;
 
 use super::TrafficStats;
 
-/// How long the last failures count if there is no further traffic.
-pub const FAILURE_LIFETIME: Duration = Duration::from_secs(60);
+/// How long the last failures count if there is no further traffic. With the delay of the reports,
+/// their problem ends within a minute.
+pub const FAILURE_LIFETIME: Duration = Duration::from_secs(50);
+/// The same if other traffic of their report has succeeded. Lasting failures are in a later report
+/// by then: Envoys and agents each report every five seconds.
+const PARTIAL_FAILURE_LIFETIME: Duration = Duration::from_secs(11);
 /// The HTTP status of a request without a response.
 pub const NO_RESPONSE: u16 = 0;
 
@@ -48,6 +52,15 @@ impl TrafficStats {
     /// reached it.
     pub fn is_refused(&self) -> bool {
         self.failed_attempts > 0 && self.calls() == 0
+    }
+
+    /// How long its failures count without a later report.
+    pub fn failure_lifetime(&self) -> Duration {
+        if self.failed_calls() < self.calls() {
+            PARTIAL_FAILURE_LIFETIME
+        } else {
+            FAILURE_LIFETIME
+        }
     }
 
     /// Returns the failure that makes this traffic unhealthy.

@@ -9,6 +9,8 @@ use super::{Latencies, TrafficStats};
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Rates {
     calls: f64,
+    requests: f64,
+    open_connections: f64,
     failed: f64,
     bytes: f64,
     latencies: Latencies,
@@ -19,6 +21,10 @@ pub struct Rates {
 pub struct Figures {
     /// Requests per minute, and connections whose requests no proxy counted.
     pub per_minute: f64,
+    /// The requests among them.
+    pub requests_per_minute: f64,
+    /// The average number of open connections at the east-west gateways.
+    pub open_connections: f64,
     /// The failed ones in thousandths. It is 0 only without failures.
     pub failed_share: u32,
     /// The 50th, 95th and 99th percentile in microseconds, if measured.
@@ -32,6 +38,8 @@ impl Rates {
     pub fn add(&mut self, stats: &TrafficStats, interval_ms: u32) {
         let minutes = f64::from(interval_ms.max(1)) / 60_000.0;
         self.calls += f64::from(stats.calls()) / minutes;
+        self.requests += f64::from(stats.requests) / minutes;
+        self.open_connections += stats.open_ms as f64 / f64::from(interval_ms.max(1));
         self.failed += f64::from(stats.failed_calls()) / minutes;
         self.bytes += stats.bytes_sent.saturating_add(stats.bytes_received) as f64 / minutes;
         self.latencies.add(&stats.latencies);
@@ -45,6 +53,8 @@ impl Rates {
     pub fn figures(&self) -> Figures {
         Figures {
             per_minute: (self.calls * 10_000.0).round() / 10_000.0,
+            requests_per_minute: (self.requests * 10_000.0).round() / 10_000.0,
+            open_connections: (self.open_connections * 100.0).round() / 100.0,
             // The error of a sum must not round an exact share down.
             failed_share: ((self.failed / self.calls * 1_000.0 + 1e-9) as u32)
                 .max((self.failed > 0.0).into()),

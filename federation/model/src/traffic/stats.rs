@@ -18,6 +18,14 @@ pub struct TrafficStats {
     pub opaque_connections: [u32; 2],
     /// Attempts to reach this target cluster that failed, so that another one was tried.
     pub failed_attempts: u32,
+    /// The part of `connections` that an east-west gateway opened to test a failing target.
+    pub trials: u32,
+    /// The part of `failed_connections` that are trials.
+    pub failed_trials: u32,
+    /// The sum of the times for which connections were open. Only east-west gateways measure it.
+    pub open_ms: u64,
+    /// DNS queries for the service after its import was removed.
+    pub unresolved: u32,
     /// Bytes from the client.
     pub bytes_sent: u64,
     /// Bytes to the client.
@@ -34,7 +42,25 @@ impl TrafficStats {
 
     /// Whether it contains calls, and not only attempts that were repeated elsewhere.
     pub fn has_calls(&self) -> bool {
-        self.connections > 0 || self.requests > 0 || self.bytes_sent > 0 || self.bytes_received > 0
+        self.connections > 0
+            || self.requests > 0
+            || self.open_ms > 0
+            || self.bytes_sent > 0
+            || self.bytes_received > 0
+    }
+
+    /// Leaves only the traffic of clients. Trials decide about health, but are no traffic.
+    pub fn remove_trials(&mut self) {
+        let trials = std::mem::take(&mut self.trials);
+        let failed = std::mem::take(&mut self.failed_trials);
+        self.connections = self.connections.saturating_sub(trials);
+        self.failed_connections = self.failed_connections.saturating_sub(failed);
+
+        let [opaque, failed_opaque] = self.opaque_connections;
+        self.opaque_connections = [
+            opaque.saturating_sub(trials),
+            failed_opaque.saturating_sub(failed),
+        ];
     }
 
     /// Adds the calls of another interval or proxy.
@@ -54,6 +80,10 @@ impl TrafficStats {
         self.requests = self.requests.saturating_add(other.requests);
         self.failed_requests = self.failed_requests.saturating_add(other.failed_requests);
         self.failed_attempts = self.failed_attempts.saturating_add(other.failed_attempts);
+        self.trials = self.trials.saturating_add(other.trials);
+        self.failed_trials = self.failed_trials.saturating_add(other.failed_trials);
+        self.open_ms = self.open_ms.saturating_add(other.open_ms);
+        self.unresolved = self.unresolved.saturating_add(other.unresolved);
         self.bytes_sent = self.bytes_sent.saturating_add(other.bytes_sent);
         self.bytes_received = self.bytes_received.saturating_add(other.bytes_received);
         self.latencies.add(&other.latencies);

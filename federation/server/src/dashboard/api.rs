@@ -8,8 +8,8 @@ use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Extension, Json, Router};
-use federation_model::ServiceId;
 use federation_model::graph::TimeRange;
+use federation_model::{ServiceId, UnixMillis};
 use serde::Deserialize;
 use tokio::time::Instant;
 
@@ -19,8 +19,8 @@ use super::runbooks::runbook;
 use super::sessions::SESSION_LIFETIME;
 use super::state::{Busy, DashboardState};
 use super::views::{
-    AuditQuery, EntryKind, GraphFilter, GraphQuery, MAX_SEARCH_BYTES, ServicesQuery, TimelineQuery,
-    View,
+    AuditQuery, EntryKind, GraphFilter, GraphQuery, MAX_SEARCH_BYTES, Period, ServicesQuery,
+    TimelineQuery, View,
 };
 
 /// The clusterset's time in milliseconds since 1970. Pages show all times relative to it.
@@ -65,6 +65,10 @@ pub(super) fn routes() -> Router<Arc<DashboardState>> {
         .route(
             "/timeline",
             get(async |State(state): ApiState, query| respond(&state, timeline(query)).await),
+        )
+        .route(
+            "/transfers",
+            get(async |State(state): ApiState, query| respond(&state, transfers(query)).await),
         )
         .route(
             "/services",
@@ -171,21 +175,26 @@ fn latency(Query(params): Query<Params>) -> Option<View> {
     }
 }
 
-fn timeline(Query(params): Query<Params>) -> Option<View> {
-    let range = match (params.from.as_str(), params.to.as_str()) {
-        ("", "") => None,
-        (from, to) => Some((from.parse().ok()?, to.parse().ok()?)),
-    };
-    let kind = optional::<EntryKind>(&params.show)?;
+fn period(params: &Params) -> Option<Period> {
     let window = params.window.parse().ok()?;
-    let text = text(&params.q)?;
+    let time = |text: &str| text.parse().ok().map(UnixMillis);
 
+    match (params.from.as_str(), params.to.as_str()) {
+        ("", "") => Some(Period::Last(window)),
+        (from, to) => Some(Period::Between(time(from)?, time(to)?)),
+    }
+}
+
+fn timeline(Query(params): Query<Params>) -> Option<View> {
     Some(View::Timeline(TimelineQuery {
-        window,
-        range,
-        kind,
-        text,
+        period: period(&params)?,
+        kind: optional::<EntryKind>(&params.show)?,
+        text: text(&params.q)?,
     }))
+}
+
+fn transfers(Query(params): Query<Params>) -> Option<View> {
+    period(&params).map(View::Transfers)
 }
 
 fn services(Query(params): Query<Params>) -> Option<View> {

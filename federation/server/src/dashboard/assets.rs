@@ -15,7 +15,7 @@ use sha2::{Digest, Sha256};
 use super::state::DashboardState;
 
 /// Paths that serve `index.html`. Its script selects the page by the path.
-const PAGES: [&str; 12] = [
+const PAGES: [&str; 13] = [
     "/dashboard/",
     "/dashboard/graph",
     "/dashboard/map",
@@ -23,6 +23,7 @@ const PAGES: [&str; 12] = [
     "/dashboard/services",
     "/dashboard/services/{namespace}/{name}",
     "/dashboard/timeline",
+    "/dashboard/transfers",
     "/dashboard/trust",
     "/dashboard/servers",
     "/dashboard/audit",
@@ -51,6 +52,7 @@ files!(
     "find.js",
     "graph.css",
     "health.js",
+    "period.js",
     "problems.js",
     "table.js",
     "vendor/dagre.js",
@@ -87,6 +89,8 @@ files!(
     "pages/service.js",
     "pages/services.js",
     "pages/timeline.js",
+    "pages/service-history.js",
+    "pages/transfers.js",
     "pages/trust.js",
 );
 

@@ -42,7 +42,7 @@ pub(super) struct DashboardSnapshot {
     no_inputs: FailoverInputs,
     /// The current measurements of the clusters.
     pub(super) live: LiveMeasurements,
-    /// What happened within the last day.
+    /// What happened within the last week.
     pub(super) past: History,
     pub(super) raft: NodeStatus,
     pub(super) member_answers: MemberAnswers,

@@ -9,6 +9,7 @@ mod graph;
 mod latency;
 mod map;
 mod overview;
+mod period;
 mod problems;
 pub(super) mod routing;
 mod search;
@@ -25,11 +26,13 @@ use serde::Serialize;
 
 pub(super) use self::audit::Query as AuditQuery;
 pub(super) use self::graph::{Query as GraphQuery, Show as GraphFilter};
+pub(super) use self::period::Period;
 pub(super) use self::problems::HealthSummary;
 pub(super) use self::services::{MAX_SEARCH_BYTES, Query as ServicesQuery};
 pub(super) use self::timeline::{EntryKind, Query as TimelineQuery};
 use super::snapshot::DashboardSnapshot;
 use crate::history::links::ClusterPair;
+use crate::history::transfers;
 
 /// A view with its parameters, which is also its cache key.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,9 +53,19 @@ pub(super) enum View {
     /// One service and the routing of one of its ports.
     Service(ServiceId, Option<NonZeroU16>),
     Timeline(TimelineQuery),
+    /// The bytes between clusters.
+    Transfers(Period),
     Trust,
     Servers,
     Audit(AuditQuery),
+}
+
+/// Unavailable imports have no traffic, and so no edge.
+#[derive(Debug, Serialize)]
+struct GraphPage<G> {
+    #[serde(flatten)]
+    graph: G,
+    unavailable: Vec<calls::UnavailableImport>,
 }
 
 impl View {
@@ -70,11 +83,22 @@ impl View {
             Self::Latency(pair) => json(&latency::latency(snapshot, pair.as_ref())?),
             Self::Graph(query) => {
                 let edges = snapshot.past.rates().edges(query.range, snapshot.now);
-                json(&graph::graph(&edges, query))
+                json(&GraphPage {
+                    graph: graph::graph(&edges, query),
+                    unavailable: calls::unavailable_imports(snapshot),
+                })
             }
             Self::Services(query) => json(&services::services(snapshot, query)),
-            Self::Service(service, port) => json(&service::service(snapshot, service, *port)?),
+            Self::Service(id, port) => match service::service(snapshot, id, *port) {
+                Some(service) => json(&service),
+                None => json(&service::removed_service(snapshot, id)?),
+            },
             Self::Timeline(query) => json(&timeline::timeline(snapshot, query)),
+            Self::Transfers(period) => {
+                let [since, until] = period.bounds(snapshot.now);
+                let sum = snapshot.past.transfers().sum(since, until, snapshot.now);
+                json(&transfers::report::report(sum, &snapshot.state))
+            }
             Self::Trust => json(&trust::trust(snapshot)),
             Self::Servers => json(&servers::servers(snapshot)),
             Self::Audit(query) => json(&audit::audit(snapshot, query)),

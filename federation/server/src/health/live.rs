@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use federation_api::federation as wire;
-use federation_health::measurements::{ClusterSignals, Measurements};
+use federation_health::measurements::{ClusterSignals, LinkSample, Measurements};
 use federation_model::{
     Cluster, ClusterId, FailoverInputs, Rate, ServerId, ServiceId, State, UnixMillis,
 };
@@ -105,6 +105,27 @@ impl LiveMeasurements {
         Some(Arc::clone(
             &self.live.borrow().current(cluster)?.measurements,
         ))
+    }
+
+    /// A link as last reported, with its present age. A cluster without a gateway measures none.
+    pub(crate) fn link(&self, from: &ClusterId, to: &ClusterId) -> Option<LinkSample> {
+        let live = self.live.borrow();
+        let cluster = live.current(from)?;
+        if cluster.measurements.gateways_stopped() {
+            return None;
+        }
+
+        let mut link = cluster.measurements.links.get(to)?.clone();
+        let report_age = u32::try_from(cluster.received_at.elapsed().as_millis()).ok()?;
+        link.age_ms = link.age_ms.map(|age| age.saturating_add(report_age));
+
+        // Releases before 0.5 report neither the age nor the recent loss.
+        if link.age_ms.is_none()
+            && let Some(input) = cluster.measurements.inputs.links.get(to)
+        {
+            link.loss_percent = input.loss_percent;
+        }
+        Some(link)
     }
 
     /// The last measurements of each cluster whose agent is connected, at any age.

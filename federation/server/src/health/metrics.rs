@@ -2,15 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use federation_health::{HealthState, Severity};
+use federation_health::{HealthState, Severity, SlowLink};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
 use super::monitor::HealthMonitor;
+use crate::history::History;
 
-/// `isthmus_problems{problem, severity, cluster}` and `isthmus_call_health{state}`.
+/// The problems, the health of calls, slow links and unavailable imports.
 #[derive(Debug)]
 pub(crate) struct HealthCollector(pub(crate) HealthMonitor);
 
@@ -74,6 +76,43 @@ impl Collector for HealthCollector {
             gauge.encode(family.encode_family(&[("state", state.as_str())])?)?;
         }
 
-        Ok(())
+        encode_slow_links(&report.slow_links, &mut encoder)?;
+        encode_unavailability(&self.0.history, &mut encoder)
     }
+}
+
+fn encode_slow_links(links: &[SlowLink], encoder: &mut DescriptorEncoder<'_>) -> std::fmt::Result {
+    let name = "isthmus_slow_link_round_trip_seconds";
+    let help = "Round trip of each link that is far above its baseline";
+    let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+
+    for link in links {
+        let [from, to] = &link.clusters;
+        let labels = [("from", from.as_str()), ("to", to.as_str())];
+        let seconds = f64::from(link.round_trip_micros) / 1e6;
+        ConstGauge::new(seconds).encode(family.encode_family(&labels)?)?;
+    }
+    Ok(())
+}
+
+fn encode_unavailability(
+    history: &History,
+    encoder: &mut DescriptorEncoder<'_>,
+) -> std::fmt::Result {
+    let name = "isthmus_import_unavailable_seconds";
+    let help = "Time for which an import was unavailable to a cluster that has used it within the last day";
+    let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
+
+    let usage = history.usage();
+    let outages = history.outages();
+    for (import, _) in usage.iter() {
+        let service = import.service.to_string();
+        let labels = [
+            ("client_cluster", import.client.as_str()),
+            ("import", &service),
+        ];
+        let seconds = outages.total_ms(import) as f64 / 1e3;
+        ConstCounter::new(seconds).encode(family.encode_family(&labels)?)?;
+    }
+    Ok(())
 }

@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep};
 use super::catalog::CatalogSummary;
 use super::drain_aborts;
 use super::live::LiveMeasurements;
+use super::recording;
 use super::report::{HealthInputs, HealthReport, ServerFacts};
 use super::rooms::RoomCache;
 use super::time;
@@ -30,7 +31,7 @@ pub(super) const PAUSE_FACTOR: u32 = 9;
 pub struct HealthMonitor {
     /// Measurements of the clusters.
     pub live: LiveMeasurements,
-    /// Problems and calls of the last day.
+    /// Problems and calls of the last week.
     pub(crate) history: History,
     /// The room of each client cluster for spill-over.
     pub(crate) rooms: RoomCache,
@@ -64,8 +65,9 @@ impl HealthMonitor {
     /// Keeps the report current and the history in `directory`, and aborts drains that cause
     /// errors, forever.
     pub(crate) async fn run(&self, context: &Arc<Context>, directory: PathBuf) {
+        let storage = self.history.restore(directory, context.node.now()).await;
         tokio::join!(
-            self.history.keep(directory, || context.node.now()),
+            storage.keep(|| context.node.now()),
             self.live.exchange(&context.node),
             self.evaluate_changes(context),
             drain_aborts::run(context)
@@ -121,6 +123,14 @@ impl HealthMonitor {
             .iter()
             .all(|(server, answer)| answer.is_err() || sharing.contains(server));
 
+        let mut signals = self.live.signals(&state, now, connections_known);
+        for (cluster, services) in self.history.usage().find_withdrawn(&state, now) {
+            if let Some(signals) = signals.get_mut(&cluster) {
+                signals.withdrawn = services;
+            }
+        }
+
+        let slow_links = self.history.links().slow_links(now);
         let inputs = HealthInputs {
             now,
             state: &state,
@@ -129,7 +139,8 @@ impl HealthMonitor {
                 .map(|cluster| (cluster.id.clone(), cluster.clone()))
                 .collect(),
             catalog: &catalog,
-            signals: &self.live.signals(&state, now, connections_known),
+            signals: &signals,
+            slow_links: &slow_links,
             raft: &raft,
             members: &members,
             server: &server_facts(context, &catalog),
@@ -137,7 +148,7 @@ impl HealthMonitor {
         };
 
         let report = Arc::new(HealthReport::evaluate(&inputs));
-        self.history.incidents().update(&report.problems, now);
+        recording::record(&report, &signals, &self.live);
 
         self.report.send_if_modified(|last| {
             let codes = |report: &HealthReport| -> Vec<_> {

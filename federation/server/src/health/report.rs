@@ -8,7 +8,7 @@ use federation_health::measurements::ClusterSignals;
 use federation_health::paths::unusable_relays;
 use federation_health::{
     CallProblem, ClustersetCalls, ExpiredCluster, FailureKind, FederationHealth, HistoryHealth,
-    Problem, ProxyProblems, RefusedAgent, ServerAnswer, ServerHealth, TimeHealth,
+    Problem, ProxyProblems, RefusedAgent, ServerAnswer, ServerHealth, SlowLink, TimeHealth,
 };
 use federation_model::{Cluster, ClusterId, Lease, SharedMap, State, UnixMillis};
 use federation_raft::{MemberAnswers, MemberRole, MemberStatus, NodeStatus};
@@ -26,6 +26,7 @@ pub(crate) struct HealthReport {
     pub(crate) call_problems: Vec<CallProblem>,
     /// When these problems started.
     pub(crate) started: BTreeMap<CallProblemKey, UnixMillis>,
+    pub(crate) slow_links: Vec<SlowLink>,
     /// The unhealthy calls.
     pub(crate) calls: Arc<ClustersetCalls>,
     /// Clusters with a valid lease whose agent is connected to no server, and since when.
@@ -44,6 +45,7 @@ pub(crate) struct HealthInputs<'a> {
     pub(crate) clusters: &'a SharedMap<ClusterId, Cluster>,
     pub(crate) catalog: &'a Arc<CatalogSummary>,
     pub(crate) signals: &'a BTreeMap<ClusterId, ClusterSignals>,
+    pub(crate) slow_links: &'a [SlowLink],
     pub(crate) raft: &'a NodeStatus,
     pub(crate) members: &'a MemberAnswers,
     pub(crate) server: &'a ServerFacts,
@@ -104,6 +106,7 @@ impl HealthReport {
             problems,
             call_problems,
             started,
+            slow_links: federation.slow_links,
             calls,
             disconnected_agents,
             proxies,
@@ -127,6 +130,7 @@ impl HealthReport {
             catalog: &Arc::new(CatalogSummary::of(state)),
             signals: &super::live::LiveMeasurements::new(Default::default())
                 .signals(state, now, true),
+            slow_links: &[],
             raft,
             members: &MemberAnswers::new(),
             server: &ServerFacts::default(),
@@ -204,6 +208,7 @@ fn federation_health(
         history: server.history.clone(),
         disconnected_agents: disconnected_agents.iter().map(millis).collect(),
         calls: calls.to_vec(),
+        slow_links: inputs.slow_links.to_vec(),
         conflicts: u32::try_from(catalog.conflict_count()).unwrap_or(u32::MAX),
         proxies: signals
             .iter()

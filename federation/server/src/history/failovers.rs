@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use federation_health::measurements::Measurements;
+use federation_model::traffic::TrafficReport;
 use federation_model::{ClusterId, ServiceId, UnixMillis};
 use serde::Serialize;
 
@@ -48,9 +48,9 @@ struct Targets {
 
 impl Failovers {
     /// Adds the calls of one report.
-    pub(super) fn add(&mut self, client: &ClusterId, report: &Measurements, now: UnixMillis) {
+    pub(super) fn add(&mut self, client: &ClusterId, report: &TrafficReport, now: UnixMillis) {
         let mut served: BTreeMap<&ServiceId, (BTreeSet<ClusterId>, u32)> = BTreeMap::new();
-        for ((service, target), stats) in &report.traffic.imports {
+        for ((service, target), stats) in &report.imports {
             if let Some(target) = target
                 && stats.calls() > 0
             {
@@ -176,7 +176,7 @@ mod tests {
                     )
                 });
 
-            failovers.add(&east, &measured_imports(calls).into(), UnixMillis(at));
+            failovers.add(&east, &measured_imports(calls), UnixMillis(at));
         }
 
         failovers

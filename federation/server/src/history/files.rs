@@ -1,9 +1,10 @@
 //! The files of the history, in the server's data directory.
 //!
-//! `incidents.json` is replaced when an incident starts or ends. The traffic is appended to one
-//! file per hour, a line of JSON for each period. Damaged lines and files are ignored: the history
-//! is only informational.
+//! A list is a file that is replaced after each change. A journal has one file per hour, to which
+//! lines of JSON are appended. Damaged lines and files are ignored: the history is only
+//! informational.
 
+use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
 use std::io::Write;
 use std::path::PathBuf;
@@ -11,29 +12,55 @@ use std::path::PathBuf;
 use federation_kit::exit::chain;
 use federation_kit::files::{create_private_dir, read_bounded, write_atomic};
 use federation_model::UnixMillis;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::incidents::{Incident, Incidents};
-use super::traffic::Period;
+use super::HOUR_MILLIS;
 
-/// The version that is written. All versions up to it can be read.
+/// The version of the lists that is written. All versions up to it can be read.
 const VERSION: u32 = 1;
 /// Maximum size of a file that is read, in bytes.
 const MAX_BYTES: u64 = 64 * 1024 * 1024;
-const HOUR_MILLIS: u64 = 3_600_000;
-/// How many hours of traffic by minute, and by quarter of an hour, are kept.
-const HOURS: [(&str, u64); 2] = [("minutes", 2), ("quarters", 25)];
+/// The files of seven days and of the current hour.
+const WEEK: usize = 7 * 24 + 1;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Journal {
+    prefix: &'static str,
+    kept_files: usize,
+}
+
+impl Journal {
+    pub(super) const TRAFFIC_MINUTES: Self = Self::new("traffic-minutes", 3);
+    pub(super) const TRAFFIC_QUARTERS: Self = Self::new("traffic-quarters", 26);
+    pub(super) const TRAFFIC_HOURS: Self = Self::new("traffic-hours", WEEK);
+    pub(super) const LINKS: Self = Self::new("links", WEEK);
+    pub(super) const TRANSFERS: Self = Self::new("transfers", WEEK);
+
+    const ALL: [Self; 5] = [
+        Self::TRAFFIC_MINUTES,
+        Self::TRAFFIC_QUARTERS,
+        Self::TRAFFIC_HOURS,
+        Self::LINKS,
+        Self::TRANSFERS,
+    ];
+
+    const fn new(prefix: &'static str, kept_files: usize) -> Self {
+        Self { prefix, kept_files }
+    }
+}
 
 #[derive(Debug, Clone)]
 pub(super) struct HistoryFiles {
     directory: PathBuf,
 }
 
-/// The content of `incidents.json`.
+/// The content of `NAME.json`. Its only other field is `NAME`.
 #[derive(Debug, Serialize, Deserialize)]
-struct StoredIncidents {
+struct StoredList<T> {
     version: u32,
-    incidents: Vec<Incident>,
+    #[serde(flatten)]
+    entries: BTreeMap<String, Vec<T>>,
 }
 
 impl HistoryFiles {
@@ -44,163 +71,142 @@ impl HistoryFiles {
         Self { directory }
     }
 
-    fn incidents(&self) -> PathBuf {
-        self.directory.join("incidents.json")
-    }
-
-    pub(super) fn load_incidents(&self) -> Incidents {
-        let Ok(bytes) = read_bounded(&self.incidents(), MAX_BYTES) else {
-            return Incidents::default();
+    pub(super) fn load_list<T: DeserializeOwned>(&self, name: &str) -> Vec<T> {
+        let path = self.list_path(name);
+        let Ok(bytes) = read_bounded(&path, MAX_BYTES) else {
+            return Vec::new();
         };
 
-        match serde_json::from_slice::<StoredIncidents>(&bytes) {
-            Ok(StoredIncidents { version, incidents }) if version <= VERSION => {
-                Incidents::restore(incidents)
+        match serde_json::from_slice::<StoredList<T>>(&bytes) {
+            Ok(mut list) if list.version <= VERSION => {
+                list.entries.remove(name).unwrap_or_default()
             }
             Ok(_) | Err(_) => {
-                tracing::warn!(file = %self.incidents().display(), "ignoring a damaged or newer history of incidents");
-                Incidents::default()
+                tracing::warn!(file = %path.display(), "ignoring a damaged or newer file of the history");
+                Vec::new()
             }
         }
     }
 
-    pub(super) fn save_incidents(&self, incidents: &[Incident]) {
-        let stored = StoredIncidents {
+    pub(super) fn save_list<T: Serialize>(&self, name: &str, entries: Vec<T>) {
+        let list = StoredList {
             version: VERSION,
-            incidents: incidents.to_vec(),
+            entries: [(name.to_owned(), entries)].into(),
         };
 
-        let written =
-            serde_json::to_vec(&stored).map(|bytes| write_atomic(&self.incidents(), &bytes, 0o600));
-        if let Ok(Err(error)) = written {
-            tracing::debug!(error = %chain(&error), "incidents not saved");
+        if let Ok(bytes) = serde_json::to_vec(&list)
+            && let Err(error) = write_atomic(&self.list_path(name), &bytes, 0o600)
+        {
+            tracing::debug!(error = %chain(&error), "history not saved");
         }
     }
 
-    fn traffic(&self, kind: &str, hour: u64) -> PathBuf {
-        self.directory.join(format!("traffic-{kind}-{hour}.jsonl"))
-    }
-
-    /// The periods that are still part of the history, oldest first.
-    pub(super) fn load_traffic(&self, now: UnixMillis) -> Vec<Period> {
-        let hour = now.0 / HOUR_MILLIS;
-        let files = HOURS.into_iter().flat_map(|(kind, hours)| {
-            (hour.saturating_sub(hours)..=hour).map(move |hour| self.traffic(kind, hour))
-        });
-        let mut periods = Vec::new();
-
-        for path in files {
-            let Ok(bytes) = read_bounded(&path, MAX_BYTES) else {
-                continue;
-            };
-            // A crash may have left an incomplete last line.
+    /// All lines, oldest first. It reads one file at a time.
+    pub(super) fn load<T: DeserializeOwned>(&self, journal: Journal) -> impl Iterator<Item = T> {
+        self.hours(journal).into_iter().flat_map(move |hour| {
+            let bytes = read_bounded(&self.path(journal, hour), MAX_BYTES).unwrap_or_default();
             let lines = bytes.split(|byte| *byte == b'\n');
-            periods.extend(lines.filter_map(|line| serde_json::from_slice::<Period>(line).ok()));
-        }
-
-        periods.retain(|period| period.is_current(now));
-        periods
+            Vec::from_iter(lines.filter_map(|line| serde_json::from_slice(line).ok()))
+        })
     }
 
-    pub(super) fn append_traffic(&self, periods: &[Period], now: UnixMillis) {
-        let hour = now.0 / HOUR_MILLIS;
+    /// Appends a line to the file that covers the time `at`.
+    pub(super) fn append(&self, journal: Journal, at: UnixMillis, line: &impl Serialize) {
+        let append = || {
+            OpenOptions::new()
+                .create(true)
+                .append(true)
+                .open(self.path(journal, at.0 / HOUR_MILLIS))?
+                .write_all(&encode(line))
+        };
 
-        for period in periods {
-            let kind = if period.is_minute() {
-                "minutes"
-            } else {
-                "quarters"
-            };
+        if let Err(error) = append() {
+            tracing::debug!(%error, "history not saved");
+        }
+    }
 
-            let append = || {
-                let mut line = serde_json::to_vec(period)?;
-                line.push(b'\n');
-                OpenOptions::new()
-                    .create(true)
-                    .append(true)
-                    .open(self.traffic(kind, hour))?
-                    .write_all(&line)
-            };
+    /// Replaces the file of an hour since 1970, if it exists.
+    pub(super) fn replace<T: Serialize>(&self, journal: Journal, hour: u64, lines: &[T]) {
+        let path = self.path(journal, hour);
+        let bytes: Vec<u8> = lines.iter().flat_map(encode).collect();
 
-            if let Err(error) = append() {
-                tracing::debug!(%error, "traffic history not saved");
+        if path.exists()
+            && let Err(error) = write_atomic(&path, &bytes, 0o600)
+        {
+            tracing::debug!(error = %chain(&error), "history not compacted");
+        }
+    }
+
+    /// Keeps the files of each journal that are nearest to `now`. A rule by age would let a wrong
+    /// clock delete all of them.
+    pub(super) fn remove_distant_files(&self, now: UnixMillis) {
+        for journal in Journal::ALL {
+            let mut hours = self.hours(journal);
+            hours.sort_by_key(|hour| hour.abs_diff(now.0 / HOUR_MILLIS));
+
+            for distant in hours.into_iter().skip(journal.kept_files) {
+                // The next minute repeats it.
+                let _ = fs::remove_file(self.path(journal, distant));
             }
         }
-
-        for (kind, hours) in HOURS {
-            self.remove_distant_files(kind, hour, hours + 1);
-        }
     }
 
-    /// Keeps the `kept` files that are nearest to `hour`. A rule by age would let a wrong clock
-    /// delete all of them.
-    fn remove_distant_files(&self, kind: &str, hour: u64, kept: u64) {
-        let prefix = format!("traffic-{kind}-");
+    /// The hours that have a file, ascending.
+    fn hours(&self, journal: Journal) -> Vec<u64> {
         let hour_of = |entry: fs::DirEntry| -> Option<u64> {
             let name = entry.file_name().into_string().ok()?;
-            name.strip_prefix(&prefix)?
-                .strip_suffix(".jsonl")?
-                .parse()
-                .ok()
+            let hour = name.strip_prefix(journal.prefix)?.strip_prefix('-')?;
+            hour.strip_suffix(".jsonl")?.parse().ok()
         };
 
-        let entries = fs::read_dir(&self.directory)
-            .into_iter()
-            .flatten()
-            .flatten();
-        let mut stored: Vec<u64> = entries.filter_map(hour_of).collect();
-        stored.sort_by_key(|other| other.abs_diff(hour));
-
-        for distant in stored
-            .into_iter()
-            .skip(usize::try_from(kept).unwrap_or(usize::MAX))
-        {
-            // The next minute repeats it.
-            let _ = fs::remove_file(self.traffic(kind, distant));
-        }
+        let entries = fs::read_dir(&self.directory).into_iter().flatten();
+        let mut hours: Vec<u64> = entries.flatten().filter_map(hour_of).collect();
+        hours.sort_unstable();
+        hours
     }
+
+    fn path(&self, journal: Journal, hour: u64) -> PathBuf {
+        let prefix = journal.prefix;
+        self.directory.join(format!("{prefix}-{hour}.jsonl"))
+    }
+
+    fn list_path(&self, name: &str) -> PathBuf {
+        self.directory.join(format!("{name}.json"))
+    }
+}
+
+/// The line break comes first, because a crash can leave an incomplete last line.
+fn encode(line: &impl Serialize) -> Vec<u8> {
+    let mut bytes = vec![b'\n'];
+    bytes.extend(serde_json::to_vec(line).unwrap_or_default());
+    bytes
 }
 
 #[cfg(test)]
 mod tests {
-    use federation_health::Problem;
-    use federation_model::testing;
-    use federation_model::traffic::TrafficStats;
-
-    use super::super::traffic::{RecentCalls, TrafficHistory};
     use super::*;
 
+    const NOW: UnixMillis = UnixMillis(100 * HOUR_MILLIS);
+
     #[test]
-    fn history_survives_a_restart_and_damaged_files() {
+    fn damaged_files_lose_only_their_damaged_parts() {
         let root = tempfile::tempdir().unwrap();
         let files = HistoryFiles::new(root.path().join("history"));
-        let now = UnixMillis(100 * HOUR_MILLIS);
-        assert_eq!(files.load_incidents(), Incidents::default());
-        let mut incidents = Incidents::default();
-        incidents.update(&[Problem::DiskFull { server: 1 }], now);
-        files.save_incidents(&incidents.take_changed().unwrap());
-        assert_eq!(files.load_incidents(), incidents);
-        fs::write(files.incidents(), "{").unwrap();
-        assert_eq!(files.load_incidents(), Incidents::default());
 
-        let mut recent = RecentCalls::default();
-        let stats = TrafficStats {
-            connections: 3,
-            ..TrafficStats::default()
-        };
-        let calls = [((testing::parse("demo/a"), None), stats)];
-        recent.add(
-            &testing::parse("east"),
-            &testing::measured_imports(calls).into(),
+        files.save_list("incidents", vec![1, 2]);
+        let stored = fs::read_to_string(files.list_path("incidents")).unwrap();
+        assert_eq!(stored, r#"{"version":1,"incidents":[1,2]}"#);
+        assert_eq!(files.load_list::<u8>("incidents"), [1, 2]);
+
+        fs::write(files.list_path("incidents"), "{").unwrap();
+        assert!(files.load_list::<u8>("incidents").is_empty());
+
+        fs::write(files.path(Journal::LINKS, 100), "[1]\n[2").unwrap();
+        files.append(Journal::LINKS, NOW, &[3]);
+        assert_eq!(
+            Vec::from_iter(files.load::<[u8; 1]>(Journal::LINKS)),
+            [[1], [3]]
         );
-        let periods = TrafficHistory::default().close_minute(recent, now);
-        files.append_traffic(&periods, now);
-        let mut file = OpenOptions::new()
-            .append(true)
-            .open(files.traffic("minutes", 100))
-            .unwrap();
-        file.write_all(b"{\"minute\":6").unwrap();
-        assert_eq!(files.load_traffic(now), periods);
     }
 
     #[test]
@@ -208,15 +214,12 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let files = HistoryFiles::new(root.path().to_owned());
         for hour in [10, 11, 50, 98, 99, 100] {
-            fs::write(files.traffic("minutes", hour), "").unwrap();
+            fs::write(files.path(Journal::TRAFFIC_MINUTES, hour), "").unwrap();
         }
 
-        for now_hour in [100, 9_000] {
-            files.append_traffic(&[], UnixMillis(now_hour * HOUR_MILLIS));
-            let kept: Vec<u64> = (0..200)
-                .filter(|hour| files.traffic("minutes", *hour).exists())
-                .collect();
-            assert_eq!(kept, [98, 99, 100]);
+        for now in [NOW, UnixMillis(9_000 * HOUR_MILLIS)] {
+            files.remove_distant_files(now);
+            assert_eq!(files.hours(Journal::TRAFFIC_MINUTES), [98, 99, 100]);
         }
     }
 }

@@ -6,12 +6,29 @@ use federation_health::{Cause, Problem, Severity};
 use federation_model::UnixMillis;
 use serde::{Deserialize, Serialize};
 
+use super::impacts::{ImpactSources, Impacts};
+use super::outages::MAX_DETECTION_MILLIS;
+
 /// Maximum number of incidents. The oldest ones are dropped.
 const MAX_INCIDENTS: usize = 2_000;
 /// Shorter problems are not kept, in milliseconds. They occur while a cluster or the servers start.
 const MIN_MILLIS: u64 = 3_000;
 /// A problem that returns within this time is the same incident, in milliseconds.
 const REOPEN_MILLIS: u64 = 30_000;
+/// After a longer stop of the server, the incidents that lasted end with the stop, in milliseconds.
+const MAX_STOP_MILLIS: u64 = 90_000;
+/// The impacts of an incident are updated at this interval, in milliseconds.
+const IMPACT_INTERVAL_MILLIS: u64 = 2_000;
+/// Only so many problems get impacts, the worst first. Each takes a pass over all used imports.
+const MAX_WITH_IMPACTS: usize = 30;
+
+const SYMPTOMS: [Cause; 2] = [Cause::ConnectionsFail, Cause::RequestsFail];
+const EXPLAINING_CAUSES: [Cause; 4] = [
+    Cause::LinkDown,
+    Cause::GatewaysUnreachable,
+    Cause::NoGateway,
+    Cause::PolicyDenied,
+];
 
 /// A problem that lasted for some time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,6 +45,8 @@ pub(crate) struct Incident {
     pub(crate) from: u64,
     /// Absent while it lasts.
     pub(crate) to: Option<u64>,
+    #[serde(default)]
+    pub(crate) impacts: Impacts,
 }
 
 /// The recorded incidents, oldest first.
@@ -35,15 +54,22 @@ pub(crate) struct Incident {
 pub(crate) struct Incidents {
     all: VecDeque<Incident>,
     changed: bool,
+    impacts_updated_at: UnixMillis,
 }
 
 impl Incidents {
-    /// Restores incidents. Those that still last are ended by the next update if their problem is
-    /// over.
-    pub(super) fn restore(all: Vec<Incident>) -> Self {
+    /// Restores incidents. After a short stop, the next updates show which of them still last.
+    pub(super) fn restore(mut all: Vec<Incident>, stopped_at: UnixMillis, now: UnixMillis) -> Self {
+        if now.since(stopped_at) > MAX_STOP_MILLIS {
+            for incident in &mut all {
+                let end = stopped_at.0.max(incident.from + MIN_MILLIS);
+                incident.to.get_or_insert(end);
+            }
+        }
+
         Self {
             all: all.into(),
-            changed: false,
+            ..Self::default()
         }
     }
 
@@ -103,10 +129,10 @@ impl Incidents {
                 .collect();
 
             let text = problem.to_string();
+            let from = start_of(problem, now).0;
             let problem = code.to_owned();
-            let from = now.0;
 
-            self.all.push_back(Incident {
+            let mut incident = Incident {
                 problem,
                 subject,
                 critical,
@@ -114,12 +140,57 @@ impl Incidents {
                 text,
                 from,
                 to: None,
-            });
+                impacts: Impacts::default(),
+            };
+            self.absorb_symptoms(&mut incident, now);
+            self.all.push_back(incident);
 
             self.changed = true;
             if self.all.len() > MAX_INCIDENTS {
                 self.all.pop_front();
             }
+        }
+    }
+
+    /// Failed connections are seen seconds before their cause. They are no incident of their own.
+    fn absorb_symptoms(&mut self, incident: &mut Incident, now: UnixMillis) {
+        if !EXPLAINING_CAUSES.contains(&Cause::from_code(&incident.problem)) {
+            return;
+        }
+
+        self.all.retain(|earlier| {
+            let is_symptom = SYMPTOMS.contains(&Cause::from_code(&earlier.problem))
+                && earlier.to.is_some()
+                && now.since(UnixMillis(earlier.from)) <= MAX_DETECTION_MILLIS
+                && earlier
+                    .clusters
+                    .iter()
+                    .all(|it| incident.clusters.contains(it));
+
+            if is_symptom {
+                incident.from = incident.from.min(earlier.from);
+            }
+            !is_symptom
+        });
+    }
+
+    /// Records what the present problems hit. They must be those of the last update.
+    pub(crate) fn update_impacts(&mut self, problems: &[Problem], sources: &ImpactSources<'_>) {
+        if sources.now.0.abs_diff(self.impacts_updated_at.0) < IMPACT_INTERVAL_MILLIS {
+            return;
+        }
+        self.impacts_updated_at = sources.now;
+
+        for problem in problems.iter().take(MAX_WITH_IMPACTS) {
+            let subject = problem.subject();
+            let mut ongoing = self.all.iter_mut().rev().filter(|it| it.to.is_none());
+            let Some(incident) = ongoing.find(|it| it.is(problem.code(), &subject)) else {
+                continue;
+            };
+
+            let before = incident.impacts.clone();
+            sources.add_to(&mut incident.impacts, problem, UnixMillis(incident.from));
+            self.changed |= incident.impacts != before;
         }
     }
 
@@ -133,7 +204,23 @@ impl Incidents {
     }
 }
 
+/// Some problems are detected only seconds after their start.
+fn start_of(problem: &Problem, now: UnixMillis) -> UnixMillis {
+    match problem {
+        Problem::LinkSlow(link) => link.since.min(now),
+        Problem::Calls(calls) if now.since(calls.since) <= MAX_DETECTION_MILLIS => {
+            calls.since.min(now)
+        }
+        _ => now,
+    }
+}
+
 impl Incident {
+    /// Whether any part of it lies between two times.
+    pub(crate) fn overlaps(&self, since: u64, until: u64) -> bool {
+        self.from <= until && self.to.is_none_or(|end| end >= since)
+    }
+
     fn is(&self, problem: &str, subject: &str) -> bool {
         // After the start of a gateway, other clusters need some probes until they use it again.
         let is_recovering =
@@ -144,37 +231,45 @@ impl Incident {
 
 #[cfg(test)]
 mod tests {
+    use federation_health::{CallProblem, HealthState};
+
     use super::*;
 
-    #[test]
-    fn recovery_of_a_gateway_belongs_to_its_incident() {
-        use federation_health::{CallProblem, HealthState};
-
+    /// The incidents after problems of west, each with its start in milliseconds.
+    fn incidents_after(causes: &[(u64, Cause)]) -> Vec<(String, u64)> {
         let mut incidents = Incidents::default();
-        for (since, cause) in [(0, Cause::NoGateway), (10_000, Cause::GatewaysUnreachable)] {
+        for &(since, cause) in causes {
             let since = UnixMillis(since);
-            let clusters = vec!["west".parse().unwrap()];
             let problem = CallProblem {
                 state: HealthState::Down,
                 cause,
-                clusters,
+                clusters: vec!["west".parse().unwrap()],
                 callers: vec![],
                 services: vec![],
                 down: 1,
                 degraded: 0,
                 since,
             };
-
             incidents.update(&[Problem::Calls(problem)], since);
         }
-        incidents.update(&[], UnixMillis(20_000));
-        assert_eq!(
-            incidents
-                .iter()
-                .map(|it| (&*it.problem, it.to))
-                .collect::<Vec<_>>(),
-            [("no_gateway", Some(20_000))]
-        );
+
+        let all = incidents.iter();
+        all.map(|it| (it.problem.clone(), it.from)).collect()
+    }
+
+    #[test]
+    fn recovery_of_a_gateway_belongs_to_its_incident() {
+        let causes = [(0, Cause::NoGateway), (10_000, Cause::GatewaysUnreachable)];
+        assert_eq!(incidents_after(&causes), [("no_gateway".to_owned(), 0)]);
+    }
+
+    #[test]
+    fn only_recent_failures_belong_to_the_cause_that_follows_them() {
+        let causes = [(0, Cause::ConnectionsFail), (5_000, Cause::LinkDown)];
+        assert_eq!(incidents_after(&causes), [("link_down".to_owned(), 0)]);
+
+        let causes = [(0, Cause::ConnectionsFail), (60_000, Cause::LinkDown)];
+        assert_eq!(incidents_after(&causes).len(), 2);
     }
 
     #[test]

@@ -1,99 +1,76 @@
-//! The measured links between clusters within the last day. Kept in memory only.
+//! The measured links between clusters within the last week. After a day, fewer samples stay.
+
+mod sample;
+mod slowness;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use federation_health::measurements::{LinkSample, Measurements};
+use federation_health::SlowLink;
+use federation_health::measurements::Measurements;
 use federation_model::traffic::Latencies;
 use federation_model::{ClusterId, UnixMillis};
 
-use super::{DAY_MILLIS, push_exact};
+pub(crate) use self::sample::Sample;
+pub(crate) use self::slowness::SlowService;
+use self::slowness::Slowness;
+use super::{DAY_MILLIS, HOUR_MILLIS, QUARTER_MILLIS, WEEK_MILLIS, push_exact};
 
-/// Maximum number of stored samples of all links together.
-const MAX_TOTAL: usize = 200_000;
-/// Minimum time between two samples of a link, in milliseconds.
+/// Maximum number of regular samples of all links within a day. The six days before have as many.
+const MAX_PER_DAY: usize = 200_000;
+/// Minimum time between two regular samples of a link, in milliseconds.
 const MIN_INTERVAL_MILLIS: u64 = 15_000;
+/// So many full hours keep all samples.
+pub(super) const COARSE_AFTER_HOURS: u64 = 24;
 
 /// Source and target cluster of a link.
 pub(crate) type ClusterPair = (ClusterId, ClusterId);
 
-/// The samples of each link.
-#[derive(Debug, Default)]
-pub(crate) struct LinkHistory(BTreeMap<ClusterPair, Samples>);
+/// Samples of several links, as a line of the journal.
+pub(super) type Batch = Vec<(ClusterPair, Vec<Sample>)>;
 
 #[derive(Debug, Default)]
-struct Samples {
+pub(crate) struct LinkHistory(BTreeMap<ClusterPair, LinkRecord>);
+
+#[derive(Debug, Default)]
+struct LinkRecord {
     /// Oldest first.
-    stored: VecDeque<StoredSample>,
+    samples: VecDeque<Sample>,
+    /// So many of the last ones are not on disk.
+    unsaved: usize,
     /// Of the calls since the last one.
     latencies: Latencies,
-}
-
-/// A sample with its time, and the 50th, 95th and 99th percentile of the calls since the one
-/// before.
-pub(crate) type HistorySample = (UnixMillis, LinkSample, Option<[u32; 3]>);
-
-/// A compact [`LinkSample`]. The round trips are buckets of [`Latencies`], which are exact to 6 %;
-/// zero: not measured.
-#[derive(Debug)]
-struct StoredSample {
-    /// In seconds since 1970.
-    at: u32,
-    probes: u32,
-    lost: u32,
-    round_trip: [u8; 3],
-    calls: [u8; 3],
-    reachable: bool,
-}
-
-impl StoredSample {
-    fn new(sample: &LinkSample, calls: &Latencies, now: UnixMillis) -> Self {
-        let [probes, lost] =
-            [sample.probes, sample.lost].map(|count| u32::try_from(count).unwrap_or(u32::MAX));
-
-        Self {
-            at: u32::try_from(now.0 / 1_000).unwrap_or(u32::MAX),
-            probes,
-            lost,
-            round_trip: sample
-                .round_trip_micros
-                .unwrap_or_default()
-                .map(Latencies::bucket),
-            calls: calls
-                .percentiles()
-                .unwrap_or_default()
-                .map(Latencies::bucket),
-            reachable: sample.reachable,
-        }
-    }
-
-    fn at(&self) -> UnixMillis {
-        UnixMillis(u64::from(self.at) * 1_000)
-    }
-
-    fn sample(&self) -> HistorySample {
-        let micros = |buckets: [u8; 3]| (buckets != [0; 3]).then(|| buckets.map(Latencies::middle));
-        let link = LinkSample {
-            reachable: self.reachable,
-            round_trip_micros: micros(self.round_trip),
-            probes: self.probes.into(),
-            lost: self.lost.into(),
-            ..LinkSample::default()
-        };
-        (self.at(), link, micros(self.calls))
-    }
+    slowness: Slowness,
 }
 
 impl LinkHistory {
-    /// Records the links of one report. With many links, fewer samples of each are kept; the start
-    /// and the end of an outage always are.
+    pub(super) fn restore(stored: impl Iterator<Item = Batch>, now: UnixMillis) -> Self {
+        let mut history = Self::default();
+        for (pair, samples) in stored.flatten() {
+            let known = &mut history.0.entry(pair).or_default().samples;
+            for sample in samples {
+                // A compacted hour can repeat a sample of the next file.
+                if sample.at() <= now && known.back().is_none_or(|last| last.at() < sample.at()) {
+                    known.push_back(sample);
+                }
+            }
+        }
+
+        for link in history.0.values_mut() {
+            link.slowness = Slowness::restore(&link.samples, now);
+        }
+        history
+    }
+
+    /// Records the links of one report. With many links, fewer samples of each are kept; a change of
+    /// a link's state always is.
     pub(crate) fn add(&mut self, from: &ClusterId, measurements: &Measurements, now: UnixMillis) {
-        let interval = self.interval();
         for ((_, to), calls) in &measurements.traffic.imports {
-            if let Some(samples) = to
-                .as_ref()
-                .and_then(|to| self.0.get_mut(&(from.clone(), to.clone())))
+            if let Some(to) = to
+                && let Some(link) = self.0.get_mut(&(from.clone(), to.clone()))
             {
-                samples.latencies.add(&calls.latencies);
+                link.latencies.add(&calls.latencies);
             }
         }
 
@@ -102,106 +79,120 @@ impl LinkHistory {
             return;
         }
 
-        for (to, sample) in &measurements.links {
-            let Samples {
-                stored: samples,
-                latencies,
-            } = self.0.entry((from.clone(), to.clone())).or_default();
-            let is_due = samples.back().is_none_or(|last| {
-                last.reachable != sample.reachable || now.since(last.at()) >= interval
+        let interval = self.interval();
+        for (to, measured) in &measurements.links {
+            let link = self.0.entry((from.clone(), to.clone())).or_default();
+            let mut sample = Sample::new(measured, measurements.inputs.links.get(to), now);
+            sample.is_slow = link.slowness.judge(measured, sample.is_relayed, now);
+
+            let is_due = link.samples.back().is_none_or(|last| {
+                now.since(last.at()) >= interval
+                    || (last.at() < sample.at() && last.differs(&sample))
             });
-
             if is_due {
-                push_exact(
-                    samples,
-                    StoredSample::new(sample, &std::mem::take(latencies), now),
-                );
-            }
-
-            while samples
-                .front()
-                .is_some_and(|oldest| now.since(oldest.at()) > DAY_MILLIS)
-            {
-                samples.pop_front();
+                link.push(sample, interval);
             }
         }
     }
 
-    /// Forgets the links without a sample of the last day, such as those of removed clusters.
-    pub(super) fn expire(&mut self, now: UnixMillis) {
-        let is_recent = |sample: &StoredSample| now.since(sample.at()) <= DAY_MILLIS;
-        self.0
-            .retain(|_, link| link.stored.back().is_some_and(is_recent));
+    /// The links that are slow in either direction.
+    pub(crate) fn slow_links(&self, now: UnixMillis) -> Vec<SlowLink> {
+        let mut slow: Vec<SlowLink> = Vec::new();
+        for ((from, to), link) in &self.0 {
+            let reverse = self.0.get(&(to.clone(), from.clone()));
+            let reverse = reverse.map(|reverse| &reverse.slowness);
+            slow.extend(link.slowness.slow_link([from, to], reverse, now));
+        }
+
+        slow.sort_by_key(|link| (link.clusters.clone(), link.since));
+        slow.dedup_by_key(|link| link.clusters.clone());
+        slow
     }
 
-    /// The time between two samples of a link, in milliseconds.
+    /// The pairs whose calls take longer than usual, although their link is as usual.
+    pub(crate) fn slow_services(
+        &self,
+        now: UnixMillis,
+    ) -> impl Iterator<Item = (&ClusterPair, SlowService)> {
+        let links = self.0.iter();
+        links.filter_map(move |(pair, link)| Some((pair, link.slowness.slow_service(now)?)))
+    }
+
+    /// The usual round trip of a link, in microseconds.
+    pub(crate) fn baseline_micros(&self, pair: &ClusterPair) -> Option<u32> {
+        self.0.get(pair)?.slowness.baseline_micros()
+    }
+
+    /// The samples of one link, oldest first.
+    pub(crate) fn of(&self, pair: &ClusterPair) -> Vec<Sample> {
+        let link = self.0.get(pair);
+        link.map(|it| it.samples.clone().into()).unwrap_or_default()
+    }
+
+    /// The time between two samples of a link within the last day, in milliseconds.
     pub(crate) fn interval(&self) -> u64 {
-        let per_link = MAX_TOTAL / self.0.len().max(1);
-        MIN_INTERVAL_MILLIS.max(DAY_MILLIS / u64::try_from(per_link.max(1)).unwrap_or(u64::MAX))
+        let per_link = MAX_PER_DAY / self.0.len().max(1);
+        MIN_INTERVAL_MILLIS.max(DAY_MILLIS / per_link.max(1) as u64)
     }
 
-    /// The samples of one link.
-    pub(crate) fn of(&self, pair: &ClusterPair) -> Vec<HistorySample> {
-        self.0
-            .get(pair)
-            .into_iter()
-            .flat_map(|samples| &samples.stored)
-            .map(StoredSample::sample)
-            .collect()
+    /// The same for earlier samples.
+    pub(crate) fn coarse_interval(&self) -> u64 {
+        QUARTER_MILLIS.max(6 * self.interval())
+    }
+
+    pub(super) fn take_unsaved(&mut self) -> Batch {
+        let links = self.0.iter_mut().filter(|(_, link)| link.unsaved > 0);
+        let unsaved = links.map(|(pair, link)| {
+            let saved = link.samples.len().saturating_sub(link.unsaved);
+            link.unsaved = 0;
+            (pair.clone(), link.samples.range(saved..).copied().collect())
+        });
+        unsaved.collect()
+    }
+
+    /// The samples of an hour since 1970.
+    pub(super) fn of_hour(&self, hour: u64) -> Batch {
+        let is_inside = |sample: &&Sample| sample.at().0 / HOUR_MILLIS == hour;
+        let of_link = |(pair, link): (&ClusterPair, &LinkRecord)| {
+            let samples: Vec<Sample> = link.samples.iter().filter(is_inside).copied().collect();
+            (!samples.is_empty()).then(|| (pair.clone(), samples))
+        };
+        self.0.iter().filter_map(of_link).collect()
+    }
+
+    /// Thins out old samples, and forgets links without samples, such as those of removed clusters.
+    pub(super) fn compact(&mut self, now: UnixMillis) {
+        let step = self.coarse_interval();
+        let first_fine_hour = (now.0 / HOUR_MILLIS).saturating_sub(COARSE_AFTER_HOURS);
+
+        self.0.retain(|_, link| {
+            let mut last: Option<Sample> = None;
+            link.samples.retain(|sample| {
+                let at = sample.at();
+                let is_needed = at.0 / HOUR_MILLIS >= first_fine_hour
+                    || last.is_none_or(|it| it.at().0 / step < at.0 / step || it.differs(sample));
+
+                last = Some(*sample);
+                is_needed && now.since(at) < WEEK_MILLIS
+            });
+
+            link.samples.shrink_to_fit();
+            !link.samples.is_empty()
+        });
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use federation_model::testing;
+impl LinkRecord {
+    fn push(&mut self, mut sample: Sample, interval: u64) {
+        sample.set_calls(&std::mem::take(&mut self.latencies));
 
-    use super::*;
+        // A link that changes its state all the time must not grow without a limit.
+        if self.samples.len() as u64 > 16 + 3 * DAY_MILLIS / interval {
+            self.samples.pop_front();
+        }
+        push_exact(&mut self.samples, sample);
 
-    #[test]
-    fn outages_are_recorded_at_once_and_the_rest_at_intervals() {
-        let mut history = LinkHistory::default();
-        let east = testing::parse("east");
-        let pair = (testing::parse("east"), testing::parse("west"));
-
-        let mut add = |seconds: u64, reachable| {
-            let sample = LinkSample {
-                reachable,
-                ..LinkSample::default()
-            };
-
-            let links = [(testing::parse("west"), sample)].into();
-            let measurements = Measurements {
-                links,
-                ..Measurements::default()
-            };
-            history.add(&east, &measurements, UnixMillis(seconds * 1_000));
-
-            history
-                .of(&pair)
-                .iter()
-                .map(|(at, ..)| at.0 / 1_000)
-                .collect::<Vec<_>>()
-        };
-
-        assert_eq!(add(0, true), [0]);
-        assert_eq!(add(5, true), [0]);
-        assert_eq!(add(15, true), [0, 15]);
-        assert_eq!(add(17, false), [0, 15, 17]);
-        assert_eq!(add(90_000, true), [90_000]);
-    }
-
-    #[test]
-    fn link_of_a_removed_cluster_is_forgotten_after_a_day() {
-        let measurements = Measurements {
-            links: [("ci".parse().unwrap(), LinkSample::default())].into(),
-            ..Measurements::default()
-        };
-        let mut history = LinkHistory::default();
-        history.add(&"east".parse().unwrap(), &measurements, UnixMillis(0));
-
-        history.expire(UnixMillis(DAY_MILLIS));
-        assert_eq!(history.0.len(), 1);
-        history.expire(UnixMillis(DAY_MILLIS + 1));
-        assert!(history.0.is_empty());
+        self.unsaved += 1;
+        self.slowness.update_baselines(&self.samples);
     }
 }

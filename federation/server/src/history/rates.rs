@@ -3,11 +3,11 @@
 //! A single report is no measure: it can cover 100 ms, and an Envoy contributes only every 5
 //! seconds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use federation_model::graph::TimeRange;
-use federation_model::traffic::{ImportKey, MAX_EDGES, TrafficReport};
-use federation_model::{ClusterId, UnixMillis};
+use federation_model::traffic::{Edges, ImportKey, MAX_EDGES, TrafficReport};
+use federation_model::{ClusterId, ServiceId, UnixMillis};
 
 use super::window::Window;
 
@@ -55,6 +55,47 @@ impl RateWindows {
         let window = self.0.get(cluster)?.get(&TimeRange::MINUTE)?;
         let sum = window.sum(now, |sum, period| sum.add_imports(period, &select));
         if sum.interval_ms > 0 { Some(sum) } else { None }
+    }
+
+    /// The edges from the clients of `cluster` to imported services, within the last minute.
+    pub(crate) fn import_edges(&self, cluster: &ClusterId, now: UnixMillis) -> Edges {
+        let Some(window) = self
+            .0
+            .get(cluster)
+            .and_then(|it| it.get(&TimeRange::MINUTE))
+        else {
+            return Edges::new();
+        };
+
+        let mut edges = window
+            .sum(now, |sum, period| sum.add_edges(period, MAX_EDGES))
+            .edges;
+        edges.retain(|edge, _| {
+            edge.source.cluster.as_ref() == Some(cluster) && edge.import().is_some()
+        });
+        edges
+    }
+
+    /// `namespace/name` of the workloads in `cluster` that have called `service` in the last minutes.
+    pub(super) fn client_workloads(
+        &self,
+        cluster: &ClusterId,
+        service: &ServiceId,
+        now: UnixMillis,
+    ) -> BTreeSet<String> {
+        let host = service.host();
+        let window = self
+            .0
+            .get(cluster)
+            .and_then(|it| it.get(&TimeRange::QUARTER));
+        let periods = window.into_iter().flat_map(|window| window.periods(now));
+
+        periods
+            .flat_map(|period| period.edges.keys())
+            .filter(|edge| edge.host.as_str() == host)
+            .filter(|edge| edge.source.cluster.as_ref() == Some(cluster))
+            .filter_map(|edge| edge.source.qualified_name())
+            .collect()
     }
 
     /// The edges of each cluster.

@@ -1,368 +1,180 @@
-//! The calls of the last 24 hours: the last hour by minute, before that by quarter of an hour.
-//! Limited in memory.
+//! The calls of the last week: the last hour by minute, the last day by quarter of an hour, and
+//! before that by hour. Limited in memory.
+
+mod period;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use federation_health::measurements::Measurements;
-use federation_model::traffic::{Latencies, TrafficStats};
 use federation_model::{ClusterId, ServiceId, UnixMillis};
-use serde::{Deserialize, Serialize};
 
-use super::push_exact;
+pub(crate) use self::period::Point;
+use self::period::{Pair, StoredPoint};
+pub(super) use self::period::{Period, RecentCalls};
+use super::usage::ClientImport;
+use super::{MINUTE_MILLIS, push_exact};
 
 /// Maximum number of pairs of a calling cluster and a service with a history of their own. The
 /// calls of further clusters to a service are added up.
 const MAX_PAIRS: usize = 8_000;
-/// Minutes kept by minute, and quarters of an hour kept after that.
-const MINUTES: usize = 60;
-const QUARTERS: usize = 96;
-/// Length of a quarter in minutes.
-const QUARTER: u32 = 15;
 
-/// The service and the calling cluster; `None`: clusters without a history of their own.
-type Pair = (ServiceId, Option<ClusterId>);
-
-/// Calls within one minute or quarter of an hour.
-#[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Point {
-    /// The first minute, since 1970.
-    pub(crate) minute: u32,
-    /// See [`TrafficStats::calls`].
-    pub(crate) calls_per_minute: f32,
-    /// Failed calls in thousandths.
-    pub(crate) failed: u16,
-    /// In both directions.
-    pub(crate) kilobytes: u32,
-    /// The 50th, 95th and 99th percentile in microseconds, if measured.
-    pub(crate) latencies: Option<[u32; 3]>,
-}
-
-/// A stored [`Point`]. A server keeps up to 1.2 million, so most numbers are buckets of
-/// [`Latencies`], which are exact to 6 %.
-#[derive(Debug, Clone, Copy)]
-struct StoredPoint {
-    minute: u32,
-    failed: u16,
-    calls: u8,
-    sizes: Sizes,
-}
-
-/// Kilobytes and the three percentiles, as buckets. Zero: not measured.
-type Sizes = [u8; 4];
-
-/// The calls of all pairs within a period.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Period {
-    minute: u32,
-    /// Length in minutes.
-    length: u32,
-    /// Calls, failed calls in thousandths, and sizes, by service and cluster.
-    pairs: BTreeMap<String, BTreeMap<String, (u32, u16, Sizes)>>,
-}
-
-#[derive(Debug, Default)]
-struct Series {
-    minutes: VecDeque<StoredPoint>,
-    quarters: VecDeque<StoredPoint>,
-}
-
-/// Calls since the last full minute. Apart from the history, so that reports never wait while a
-/// minute ends.
-#[derive(Debug, Default)]
-pub(super) struct RecentCalls(BTreeMap<Pair, TrafficStats>);
+/// The length of the periods and the time for which they are kept, in minutes. The finest first.
+const STEPS: [(u32, u32); 3] = [(1, 60), (15, 24 * 60), (60, 7 * 24 * 60)];
 
 /// The history of all pairs.
 #[derive(Debug, Default)]
 pub(crate) struct TrafficHistory {
-    series: BTreeMap<Pair, Series>,
-    /// Calls since the last full quarter.
-    quarter: BTreeMap<Pair, TrafficStats>,
-}
-
-impl StoredPoint {
-    /// The point of a period of this length, in minutes.
-    fn point(&self, length: u32) -> Point {
-        let [kilobytes, p50, p95, p99] = self.sizes;
-        Point {
-            minute: self.minute,
-            calls_per_minute: Latencies::middle(self.calls) as f32 / length as f32,
-            failed: self.failed,
-            kilobytes: Latencies::middle(kilobytes),
-            latencies: (p50 > 0).then(|| [p50, p95, p99].map(Latencies::middle)),
-        }
-    }
-}
-
-impl RecentCalls {
-    /// Adds the calls of one report.
-    pub(super) fn add(&mut self, caller: &ClusterId, measurements: &Measurements) {
-        for (service, stats) in measurements.traffic.by_service() {
-            let pair = (service.clone(), Some(caller.clone()));
-            let has_room = self.0.len() < MAX_PAIRS || self.0.contains_key(&pair);
-            let pair = if has_room { pair } else { (pair.0, None) };
-            self.0.entry(pair).or_default().add(&stats);
-        }
-    }
+    /// The points of each of the [`STEPS`].
+    series: BTreeMap<Pair, [VecDeque<StoredPoint>; 3]>,
+    /// The first minute and the calls of the incomplete quarter and hour, by their length.
+    incomplete: BTreeMap<u32, (u32, RecentCalls)>,
+    /// The first minute that has not ended.
+    next_minute: u32,
 }
 
 impl TrafficHistory {
     /// Adds the calls of a full minute. Returns the periods that are complete.
-    pub(super) fn close_minute(&mut self, recent: RecentCalls, now: UnixMillis) -> Vec<Period> {
+    pub(super) fn close_minute(&mut self, mut calls: RecentCalls, now: UnixMillis) -> Vec<Period> {
         let minute = minute_of(now).saturating_sub(1);
-        let mut calls: BTreeMap<Pair, TrafficStats> = BTreeMap::new();
-        for (pair, stats) in recent.0 {
-            let has_room = self.series.len() < MAX_PAIRS || self.series.contains_key(&pair);
-            let pair = if has_room { pair } else { (pair.0, None) };
-            calls.entry(pair).or_default().add(&stats);
-        }
-
-        for (pair, stats) in &calls {
-            self.quarter.entry(pair.clone()).or_default().add(stats);
+        if self.series.len() >= MAX_PAIRS {
+            calls.merge_callers(|pair| self.series.contains_key(pair));
         }
 
         let mut periods = vec![Period::new(minute, 1, &calls)];
-        if (minute + 1).is_multiple_of(QUARTER) {
-            let calls = std::mem::take(&mut self.quarter);
-            periods.push(Period::new(minute + 1 - QUARTER, QUARTER, &calls));
+        for (length, _) in STEPS.into_iter().skip(1) {
+            periods.extend(self.accumulate(length, minute, &calls));
         }
 
         periods.iter().for_each(|period| self.insert(period));
-        self.expire(minute);
+        self.expire(minute_of(now));
         periods
     }
 
-    /// Adds stored periods, oldest first.
-    pub(super) fn restore(&mut self, periods: Vec<Period>) {
-        periods.iter().for_each(|period| self.insert(period));
+    /// Adds stored periods: the longest first, and those of one length oldest first. Returns the
+    /// periods that a stop of the server had left incomplete.
+    pub(super) fn restore(
+        &mut self,
+        stored: impl Iterator<Item = Period>,
+        now: UnixMillis,
+    ) -> Vec<Period> {
+        let mut ends: BTreeMap<u32, u32> = BTreeMap::new();
+        let mut completed = Vec::new();
+
+        for period in stored.filter(|period| period.minute <= minute_of(now)) {
+            self.insert(&period);
+            ends.insert(period.length, period.minute.saturating_add(period.length));
+            if period.length > 1 {
+                continue;
+            }
+
+            for (length, _) in STEPS.into_iter().skip(1) {
+                if ends.get(&length).is_none_or(|end| period.minute >= *end) {
+                    completed.extend(self.accumulate(length, period.minute, &period.to_calls()));
+                }
+            }
+        }
+
+        completed.iter().for_each(|period| self.insert(period));
+        self.expire(minute_of(now));
+        completed
     }
 
-    /// The calls to a service by calling cluster, oldest first.
+    /// The calls to a service by calling cluster, oldest first. Each time has the finest step that
+    /// is kept.
     pub(crate) fn of(&self, service: &ServiceId) -> Vec<(Option<ClusterId>, Vec<Point>)> {
-        let pairs = self
-            .series
-            .range((service.clone(), None)..)
-            .take_while(|((of, _), _)| of == service);
+        let [(_, by_minute), (quarter, by_quarter), (hour, _)] = STEPS;
+        let ago = |minutes: u32| self.next_minute.saturating_sub(minutes);
+        let first_minute = ago(by_minute).next_multiple_of(quarter);
+        let first_quarter = ago(by_quarter).next_multiple_of(hour);
 
-        let points = |((_, caller), series): (&Pair, &Series)| {
-            // Minutes are more exact, where they exist.
-            let first_minute = series
-                .minutes
-                .front()
-                .map_or(u32::MAX, |point| point.minute);
+        let pairs = self.series.range((service.clone(), None)..);
+        let mut all = Vec::new();
 
-            let older = series
-                .quarters
-                .iter()
-                .filter(|point| point.minute + QUARTER <= first_minute);
-            let older = older.map(|point| point.point(QUARTER));
+        for ((_, caller), series) in pairs.take_while(|((of, _), _)| of == service) {
+            let [minutes, quarters, hours] = series;
+            let steps = [
+                (hours, hour, 0..first_quarter),
+                (quarters, quarter, first_quarter..first_minute),
+                (minutes, 1, first_minute..u32::MAX),
+            ];
 
-            (
-                caller.clone(),
-                older
-                    .chain(series.minutes.iter().map(|point| point.point(1)))
-                    .collect(),
-            )
+            let mut points = Vec::new();
+            for (stored, length, range) in steps {
+                let shown = stored.iter().filter(|point| range.contains(&point.minute));
+                points.extend(shown.map(|point| point.to_point(length)));
+            }
+            all.push((caller.clone(), points));
+        }
+        all
+    }
+
+    /// The end of the last period with calls, for each import.
+    pub(super) fn last_calls(&self) -> impl Iterator<Item = (ClientImport, UnixMillis)> {
+        self.series
+            .iter()
+            .filter_map(|((service, client), series)| {
+                let last = series.iter().find_map(VecDeque::back)?;
+                let import = ClientImport {
+                    service: service.clone(),
+                    client: client.clone()?,
+                };
+                Some((
+                    import,
+                    UnixMillis(u64::from(last.minute + 1) * MINUTE_MILLIS),
+                ))
+            })
+    }
+
+    /// Adds a minute to the period of this length. Returns the periods that are complete.
+    fn accumulate(&mut self, length: u32, minute: u32, calls: &RecentCalls) -> Vec<Period> {
+        let start = minute - minute % length;
+        let mut complete = Vec::new();
+
+        let mut sum = match self.incomplete.remove(&length) {
+            Some((first, sum)) if first == start => sum,
+            Some((first, sum)) => {
+                complete.push(Period::new(first, length, &sum));
+                RecentCalls::default()
+            }
+            None => RecentCalls::default(),
         };
+        sum.add_all(calls);
 
-        pairs.map(points).collect()
+        if minute + 1 == start + length {
+            complete.push(Period::new(start, length, &sum));
+        } else {
+            self.incomplete.insert(length, (start, sum));
+        }
+        complete
     }
 
     fn insert(&mut self, period: &Period) {
-        for (service, callers) in &period.pairs {
-            let Ok(service) = service.parse::<ServiceId>() else {
-                continue;
-            };
+        let Some(step) = STEPS
+            .iter()
+            .position(|(length, _)| *length == period.length)
+        else {
+            return;
+        };
 
-            for (caller, (calls, failed, sizes)) in callers {
-                let series = self
-                    .series
-                    .entry((service.clone(), caller.parse().ok()))
-                    .or_default();
-                let minute = period.minute;
-                let calls = Latencies::bucket(*calls);
-                let failed = *failed;
-                let sizes = *sizes;
-
-                let queue = if period.is_minute() {
-                    &mut series.minutes
-                } else {
-                    &mut series.quarters
-                };
-
-                push_exact(
-                    queue,
-                    StoredPoint {
-                        minute,
-                        failed,
-                        calls,
-                        sizes,
-                    },
-                );
+        for (pair, point) in period.points() {
+            if let Some(queue) = self.series.entry(pair).or_default().get_mut(step) {
+                push_exact(queue, point);
             }
         }
     }
 
-    fn expire(&mut self, minute: u32) {
-        let age = |points: usize, length: u32| {
-            minute.saturating_sub(u32::try_from(points).unwrap_or(u32::MAX) * length)
-        };
-        let first_minute = age(MINUTES, 1);
-        let first_quarter = age(QUARTERS, QUARTER);
-
+    fn expire(&mut self, next_minute: u32) {
+        self.next_minute = next_minute;
         self.series.retain(|_, series| {
-            series.minutes.retain(|point| point.minute > first_minute);
-            series.quarters.retain(|point| point.minute > first_quarter);
-            !series.minutes.is_empty() || !series.quarters.is_empty()
+            for (queue, (_, kept)) in series.iter_mut().zip(STEPS) {
+                queue.retain(|point| point.minute >= next_minute.saturating_sub(kept));
+            }
+            series.iter().any(|queue| !queue.is_empty())
         });
     }
 }
 
-impl Period {
-    fn new(minute: u32, length: u32, calls: &BTreeMap<Pair, TrafficStats>) -> Self {
-        let mut pairs: BTreeMap<String, BTreeMap<String, _>> = BTreeMap::new();
-        for ((service, caller), stats) in calls {
-            let caller = caller.as_ref().map(ToString::to_string).unwrap_or_default();
-            pairs
-                .entry(service.to_string())
-                .or_default()
-                .insert(caller, summary(stats));
-        }
-
-        Self {
-            minute,
-            length,
-            pairs,
-        }
-    }
-
-    /// Whether it is still part of the history.
-    pub(super) fn is_current(&self, now: UnixMillis) -> bool {
-        let kept = if self.length == 1 { MINUTES } else { QUARTERS };
-        let minutes = u32::try_from(kept)
-            .unwrap_or(u32::MAX)
-            .saturating_mul(self.length);
-        (self.minute..=self.minute.saturating_add(minutes)).contains(&minute_of(now))
-    }
-
-    /// Whether it is one minute long.
-    pub(super) fn is_minute(&self) -> bool {
-        self.length == 1
-    }
-}
-
-/// Calls, failed calls in thousandths, and sizes.
-fn summary(stats: &TrafficStats) -> (u32, u16, Sizes) {
-    let kilobytes = stats
-        .bytes_sent
-        .saturating_add(stats.bytes_received)
-        .div_ceil(1_000);
-    let kilobytes = u32::try_from(kilobytes).unwrap_or(u32::MAX);
-
-    let percentile = |percent| {
-        stats
-            .latencies
-            .percentile(percent)
-            .map_or(0, |micros| Latencies::bucket(micros.max(1)))
-    };
-
-    let failed = u16::try_from(stats.failed_share().unwrap_or_default()).unwrap_or(1_000);
-
-    (
-        stats.calls(),
-        failed,
-        [
-            Latencies::bucket(kilobytes),
-            percentile(50),
-            percentile(95),
-            percentile(99),
-        ],
-    )
-}
-
 fn minute_of(now: UnixMillis) -> u32 {
-    u32::try_from(now.0 / 60_000).unwrap_or(u32::MAX)
-}
-
-#[cfg(test)]
-mod tests {
-    use federation_model::testing;
-
-    use super::*;
-
-    /// Minute 3,000 is the start of a quarter.
-    fn at(minute: u64) -> UnixMillis {
-        UnixMillis((3_000 + minute) * 60_000)
-    }
-
-    fn calls(service: &str, connections: u32) -> Measurements {
-        let stats = TrafficStats {
-            connections,
-            ..TrafficStats::default()
-        };
-        testing::measured_imports([((testing::parse(service), None), stats)]).into()
-    }
-
-    /// Minutes and rounded calls per minute.
-    fn points(history: &TrafficHistory, service: &str) -> Vec<(u32, String)> {
-        let all = history.of(&testing::parse(service));
-        let points = all.iter().flat_map(|(_, points)| points);
-        points
-            .map(|point| {
-                (
-                    point.minute - 3_000,
-                    format!("{:.0}", point.calls_per_minute),
-                )
-            })
-            .collect()
-    }
-
-    #[test]
-    fn last_hour_is_kept_by_minute_and_the_day_by_quarter() {
-        let mut history = TrafficHistory::default();
-        let east = testing::parse("east");
-        let mut stored = Vec::new();
-        for minute in 1..=120 {
-            let mut recent = RecentCalls::default();
-            recent.add(&east, &calls("demo/a", 4));
-            stored.extend(history.close_minute(recent, at(minute)));
-        }
-        let all = points(&history, "demo/a");
-        let minutes: Vec<u32> = all.iter().map(|(minute, _)| *minute).collect();
-        assert_eq!(
-            minutes,
-            [0, 15, 30, 45]
-                .into_iter()
-                .chain(60..120)
-                .collect::<Vec<_>>()
-        );
-        assert!(all.iter().all(|(_, calls)| calls == "4"), "{all:?}");
-        assert!(points(&history, "demo/b").is_empty());
-
-        let mut restored = TrafficHistory::default();
-        stored.retain(|period| period.is_current(at(120)));
-        restored.restore(stored);
-        assert_eq!(points(&restored, "demo/a"), all);
-        for minute in 121..=(120 + 25 * 60) {
-            restored.close_minute(RecentCalls::default(), at(minute));
-        }
-        assert!(restored.series.is_empty());
-    }
-
-    #[test]
-    fn number_of_series_is_limited() {
-        let mut history = TrafficHistory::default();
-        for (minute, first) in [(1, 0), (2, MAX_PAIRS)] {
-            let mut recent = RecentCalls::default();
-            for caller in first..=first + MAX_PAIRS {
-                recent.add(&testing::parse(&format!("c{caller}")), &calls("demo/a", 1));
-            }
-            history.close_minute(recent, at(minute));
-        }
-
-        let all = history.of(&testing::parse("demo/a"));
-        assert_eq!(
-            (all.len(), all[0].0.clone(), all[0].1[0].calls_per_minute),
-            (MAX_PAIRS + 1, None, 1.0)
-        );
-    }
+    u32::try_from(now.0 / MINUTE_MILLIS).unwrap_or(u32::MAX)
 }

@@ -51,17 +51,22 @@ impl Window {
         add: impl Fn(&mut TrafficReport, &TrafficReport),
     ) -> TrafficReport {
         let mut sum = TrafficReport::default();
-        for (_, period) in self
-            .periods
-            .iter()
-            .rev()
-            .filter(|(number, _)| *number >= self.first(now))
-        {
+        for period in self.periods(now) {
             sum.interval_ms = sum.interval_ms.saturating_add(period.interval_ms);
             add(&mut sum, period);
         }
 
         sum
+    }
+
+    /// The current periods, the latest first.
+    pub(super) fn periods(&self, now: UnixMillis) -> impl Iterator<Item = &TrafficReport> {
+        let first = self.first(now);
+        let current = self
+            .periods
+            .iter()
+            .filter(move |(number, _)| *number >= first);
+        current.rev().map(|(_, period)| period)
     }
 
     fn first(&self, now: UnixMillis) -> u64 {

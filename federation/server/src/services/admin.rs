@@ -321,6 +321,34 @@ impl Admin for AdminService {
         traffic::traffic(&self.0, request.into_inner()).map(Response::new)
     }
 
+    async fn links(
+        &self,
+        request: Request<wire::LinksRequest>,
+    ) -> Result<Response<wire::LinksResponse>, Status> {
+        self.user(&request)?;
+        Ok(Response::new(traffic::links(&self.0)))
+    }
+
+    async fn incidents(
+        &self,
+        request: Request<wire::Period>,
+    ) -> Result<Response<wire::IncidentsResponse>, Status> {
+        self.user(&request)?;
+        super::past::incidents(&self.0, request.into_inner())
+            .await
+            .map(Response::new)
+    }
+
+    async fn transfers(
+        &self,
+        request: Request<wire::Period>,
+    ) -> Result<Response<wire::TransfersResponse>, Status> {
+        self.user(&request)?;
+        super::past::transfers(&self.0, request.into_inner())
+            .await
+            .map(Response::new)
+    }
+
     type GraphStream = ResponseStream<wire::ClusterEdges>;
 
     async fn graph(

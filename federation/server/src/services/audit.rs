@@ -83,7 +83,7 @@ impl Audit {
     }
 }
 
-fn wire_record(record: &Record) -> wire::AuditRecord {
+pub(super) fn wire_record(record: &Record) -> wire::AuditRecord {
     let origin = record.origin();
     let values = record.values.as_deref();
 

@@ -82,6 +82,7 @@ pub(super) fn status(context: &Context) -> wire::StatusResponse {
             .map(|clusters| wire::SharedCa { clusters })
             .collect(),
         calls: health.call_problems.iter().map(Into::into).collect(),
+        slow_links: health.slow_links.iter().map(Into::into).collect(),
         disconnected_agents: health
             .disconnected_agents
             .iter()

@@ -1,9 +1,10 @@
-//! `Traffic`, `Graph` and `Demand`: the figures of the dashboard, for `isthmus traffic`, `top` and
-//! `failover simulate`.
+//! `Traffic`, `Links`, `Graph` and `Demand`: the figures of the dashboard, for `isthmus traffic`,
+//! `latency`, `top` and `failover simulate`.
 
 use std::collections::BTreeMap;
 
-use federation_api::convert::traffic::import_to_wire;
+use federation_api::convert::measurements::link_to_wire;
+use federation_api::convert::traffic::{edges_to_wire, import_to_wire};
 use federation_api::federation as wire;
 use federation_model::{ClusterId, ServiceId};
 use tonic::{Code, Status};
@@ -31,20 +32,7 @@ pub(super) fn traffic(
         .node
         .read(|state, _| state.clusters().map(|cluster| cluster.id.clone()).collect());
 
-    let traffic = |cluster: ClusterId| {
-        let select = |(of, _): &ImportKey| service.as_ref().is_none_or(|service| service == of);
-        let sum = context
-            .health
-            .history
-            .rates()
-            .imports(&cluster, context.node.now(), select)?;
-
-        Some(wire::CallerTraffic {
-            caller: cluster.to_string(),
-            interval_millis: sum.interval_ms,
-            calls: sum.imports.iter().map(import_to_wire).collect(),
-        })
-    };
+    let traffic = |cluster: ClusterId| caller_traffic(context, &cluster, service.as_ref());
 
     // The gateways do not count by service.
     let flows = if service.is_some() {
@@ -60,6 +48,62 @@ pub(super) fn traffic(
         callers: selected.filter_map(traffic).collect(),
         flows,
     })
+}
+
+fn caller_traffic(
+    context: &Context,
+    caller: &ClusterId,
+    service: Option<&ServiceId>,
+) -> Option<wire::CallerTraffic> {
+    let history = &context.health.history;
+    let now = context.node.now();
+    let is_selected = |id: &ServiceId| service.is_none_or(|service| service == id);
+
+    let select = |(id, _): &ImportKey| is_selected(id);
+    let sum = history.rates().imports(caller, now, select)?;
+    let mut edges = history.rates().import_edges(caller, now);
+    edges.retain(|edge, _| edge.import().is_some_and(|import| select(&import)));
+
+    let recent = history.outages().last_minute(now);
+    let recent = recent.into_iter();
+    let unavailable = recent
+        .filter(|(import, _)| import.client == *caller && is_selected(&import.service))
+        .map(|(import, recent)| wire::Unavailability {
+            service: Some((&import.service).into()),
+            millis: recent.millis,
+            cause: recent.cause,
+            is_ongoing: recent.is_ongoing,
+        });
+
+    Some(wire::CallerTraffic {
+        caller: caller.to_string(),
+        interval_millis: sum.interval_ms,
+        calls: sum.imports.iter().map(import_to_wire).collect(),
+        edges: edges_to_wire(&edges),
+        unavailable: unavailable.collect(),
+    })
+}
+
+pub(super) fn links(context: &Context) -> wire::LinksResponse {
+    let live = &context.health.live;
+    let clusters: Vec<ClusterId> = context
+        .node
+        .read(|state, _| state.clusters().map(|cluster| cluster.id.clone()).collect());
+
+    let measured = clusters.iter().filter(|from| live.of(from).is_some());
+    let links_of = |from: &ClusterId| {
+        let link = |to| Some(link_to_wire((to, &live.link(from, to)?)));
+        wire::ClusterLinks {
+            cluster: from.to_string(),
+            links: clusters.iter().filter_map(link).collect(),
+        }
+    };
+
+    let slow_links = &context.health.report().slow_links;
+    wire::LinksResponse {
+        clusters: measured.map(links_of).collect(),
+        slow_links: slow_links.iter().map(Into::into).collect(),
+    }
 }
 
 /// The flows from and to `caller`, or all flows.

@@ -198,6 +198,17 @@ const CALLS: &[(&str, Allowed, EmptyMessageResult)] = &[
         Allowed::Viewers,
         None,
     ),
+    ("isthmus.federation.v1.Admin/Links", Allowed::Viewers, None),
+    (
+        "isthmus.federation.v1.Admin/Incidents",
+        Allowed::Viewers,
+        None,
+    ),
+    (
+        "isthmus.federation.v1.Admin/Transfers",
+        Allowed::Viewers,
+        None,
+    ),
     (
         "isthmus.federation.v1.Admin/Graph",
         Allowed::Viewers,

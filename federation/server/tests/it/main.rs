@@ -7,7 +7,6 @@
 )]
 
 mod authorization;
-mod browser;
 mod dashboard;
 mod federation;
 mod harness;

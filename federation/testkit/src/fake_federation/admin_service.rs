@@ -269,6 +269,30 @@ impl Admin for Service {
         Ok(Response::new(wire::TrafficResponse::default()))
     }
 
+    async fn links(
+        &self,
+        request: Request<wire::LinksRequest>,
+    ) -> Result<Response<wire::LinksResponse>, Status> {
+        authorize(request)?;
+        Ok(Response::new(wire::LinksResponse::default()))
+    }
+
+    async fn incidents(
+        &self,
+        request: Request<wire::Period>,
+    ) -> Result<Response<wire::IncidentsResponse>, Status> {
+        authorize(request)?;
+        Ok(Response::new(wire::IncidentsResponse::default()))
+    }
+
+    async fn transfers(
+        &self,
+        request: Request<wire::Period>,
+    ) -> Result<Response<wire::TransfersResponse>, Status> {
+        authorize(request)?;
+        Ok(Response::new(wire::TransfersResponse::default()))
+    }
+
     type GraphStream = ResponseStream<wire::ClusterEdges>;
 
     async fn graph(

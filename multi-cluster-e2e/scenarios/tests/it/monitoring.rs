@@ -6,6 +6,7 @@ mod files;
 mod health_views;
 mod healthy_lab;
 mod lost_servers;
+mod night;
 mod prometheus;
 mod runbooks;
 mod same_numbers;

@@ -28,7 +28,7 @@ const THREE_CLUSTERS: [&str; 3] = ["east", "west", "south"];
 
 /// Returns a mode with real packets. If this process cannot create such links, skips the test and
 /// returns `None`.
-fn real_links() -> Option<LinkMode> {
+pub(crate) fn real_links() -> Option<LinkMode> {
     let links = LinkMode::detect();
     if links == LinkMode::Proxy {
         federation_testkit::skip("links with real packets need root, /dev/net/tun and iproute2");
@@ -64,7 +64,7 @@ async fn start_lab(
 }
 
 /// Sets round trip and loss. A lab starts faster without them.
-fn set_quality(lab: &Lab, ends: [&str; 2], quality: &str) -> anyhow::Result<()> {
+pub(crate) fn set_quality(lab: &Lab, ends: [&str; 2], quality: &str) -> anyhow::Result<()> {
     let Quality {
         round_trip, loss, ..
     } = quality.parse()?;

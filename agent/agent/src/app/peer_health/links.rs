@@ -20,12 +20,18 @@ const MAX_CONFIRMATION: Duration = Duration::from_secs(5);
 /// the failover order.
 const UNMEASURED_GRACE: Duration = Duration::from_secs(10);
 
+/// Failover uses a new round trip only when it has lasted this long, so that a spike moves no
+/// traffic.
+const ROUND_TRIP_CONFIRMATION: Duration = Duration::from_secs(20);
+
 type Links = BTreeMap<ClusterId, Link>;
 
-/// Delays the end of reachable links.
+/// Delays the end of reachable links, and the changes of their round trips.
 #[derive(Debug, Default)]
 pub(super) struct LinkDebouncer {
     held: BTreeMap<ClusterId, Hold>,
+    /// Since when the measured round trip differs from that of the link.
+    differing_since: BTreeMap<ClusterId, Instant>,
     /// The links of the last run that have not been measured again.
     restored: BTreeSet<ClusterId>,
 }
@@ -64,6 +70,7 @@ impl LinkDebouncer {
             })
             .collect();
 
+        self.hold_round_trips(last, &mut links, now);
         let held_before = std::mem::take(&mut self.held);
 
         self.restored
@@ -93,6 +100,31 @@ impl LinkDebouncer {
         }
 
         links
+    }
+
+    /// Keeps the last round trips until a new median is confirmed. The other percentiles change
+    /// only with it, because each change of a link is written to the Raft log.
+    fn hold_round_trips(&mut self, last: &Links, links: &mut Links, now: Instant) {
+        let differing_before = std::mem::take(&mut self.differing_since);
+
+        for (cluster, link) in links {
+            let Some(before) = last.get(cluster) else {
+                continue;
+            };
+            let has_same_path = before.is_reachable() && before.relays == link.relays;
+            let Some((known, measured)) = before.round_trip.zip(link.round_trip) else {
+                continue;
+            };
+
+            if measured.p50 != known.p50 {
+                let since = differing_before.get(cluster).copied().unwrap_or(now);
+                if !has_same_path || now >= since + ROUND_TRIP_CONFIRMATION {
+                    continue;
+                }
+                self.differing_since.insert(cluster.clone(), since);
+            }
+            link.round_trip = Some(known);
+        }
     }
 
     /// When the links change without a new measurement.
@@ -163,6 +195,37 @@ mod tests {
         }
 
         links.into_values().next().map(|link| link.recovery)
+    }
+
+    /// The round trip for failover, after reports with their time in seconds and their round trip in
+    /// milliseconds.
+    fn round_trip_after(reports: &[(u64, u64)]) -> u32 {
+        let mut debouncer = LinkDebouncer::default();
+        let mut links = Links::new();
+        let start = Instant::now();
+
+        for &(seconds, millis) in reports {
+            let [p50, p90, p99] = [Duration::from_millis(millis); 3];
+            let measurement = LinkMeasurement {
+                reachable: true,
+                round_trip: Some(Percentiles { p50, p90, p99 }),
+                ..LinkMeasurement::default()
+            };
+
+            let measured = [("west".parse().unwrap(), measurement)].into();
+            let now = start + Duration::from_secs(seconds);
+            links = debouncer.update(&links, &measured, now, UnixMillis(seconds * 1_000));
+        }
+
+        let link = links.into_values().next().unwrap();
+        link.round_trip.unwrap().p50.micros() / 1_000
+    }
+
+    #[test]
+    fn spike_does_not_change_the_round_trip() {
+        let spikes = [(0, 33), (5, 390), (20, 390), (21, 33), (30, 390)];
+        assert_eq!(round_trip_after(&spikes), 33);
+        assert_eq!(round_trip_after(&[(0, 33), (5, 390), (25, 390)]), 390);
     }
 
     #[test]

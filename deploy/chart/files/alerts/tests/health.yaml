@@ -40,3 +40,23 @@ tests:
                 the affected services and the next step.
               runbook: docs/runbooks/problems.md
       - {eval_time: 12m, alertname: IsthmusDegraded}
+
+  - name: a link is slow for ten minutes, which raises only its own alert
+    interval: 1m
+    input_series:
+      - {series: 'isthmus_problems{instance="1",problem="link_slow",severity="warning",cluster="east"}', values: 1x10 stale}
+      - {series: 'isthmus_slow_link_round_trip_seconds{instance="1",from="east",to="west"}', values: 0.38x10 stale}
+    alert_rule_test:
+      - {eval_time: 30s, alertname: IsthmusLinkSlow}
+      - eval_time: 2m
+        alertname: IsthmusLinkSlow
+        exp_alerts:
+          - exp_labels: {severity: warning, from: east, to: west}
+            exp_annotations:
+              summary: The link between east and west is slow
+              description: >-
+                A round trip takes 380ms, which is far more than usual. The network is slow, not the services. Run `isthmus
+                incidents --since 1h` to see the affected clients.
+              runbook: docs/runbooks/problems.md
+      - {eval_time: 8m, alertname: IsthmusDegraded}
+      - {eval_time: 12m, alertname: IsthmusLinkSlow}

@@ -49,3 +49,33 @@ tests:
               runbook: docs/runbooks/burn-rate.md
       - {eval_time: 11h, alertname: IsthmusBurnRateFast}
       - {eval_time: 13h, alertname: IsthmusBurnRateSlow}
+
+  - name: an import is unavailable for three minutes, and no proxy counts a request
+    interval: 1m
+    input_series:
+      - {series: 'isthmus_import_unavailable_seconds_total{instance="1",client_cluster="east",import="demo/echo"}', values: 0x400 60 120 180x60}
+      - {series: 'isthmus_import_unavailable_seconds_total{instance="2",client_cluster="east",import="demo/echo"}', values: 0x400 60 120 180x60}
+    alert_rule_test:
+      - {eval_time: 400m, alertname: IsthmusUnavailabilityFast}
+      - eval_time: 404m
+        alertname: IsthmusUnavailabilityFast
+        exp_alerts:
+          - exp_labels: {severity: critical, client_cluster: east, import: demo/echo}
+            exp_annotations:
+              summary: The import demo/echo was unavailable in east
+              description: >-
+                Clients could not connect for 5% of one hour. At this rate, the error budget of 30 days is used up in two
+                days. Run `isthmus incidents --since 1h` to see the causes.
+              runbook: docs/runbooks/burn-rate.md
+      - {eval_time: 410m, alertname: IsthmusUnavailabilityFast}
+      - eval_time: 410m
+        alertname: IsthmusUnavailabilitySlow
+        exp_alerts:
+          - exp_labels: {severity: warning, client_cluster: east, import: demo/echo}
+            exp_annotations:
+              summary: The import demo/echo was unavailable in east
+              description: >-
+                Clients could not connect for 0.8333% of six hours. At this rate, the error budget of 30 days is used up in five
+                days. Run `isthmus incidents --since 6h` to see the causes.
+              runbook: docs/runbooks/burn-rate.md
+      - {eval_time: 440m, alertname: IsthmusUnavailabilitySlow}

@@ -9,7 +9,8 @@ use federation_trust::verify::VerifiedPeer;
 
 use crate::applied_config::AppliedConfig;
 use crate::proxy_state::ProxyState;
-use crate::tls::{self, ClientTlsStream, InboundConnection, RequestedAccess};
+use crate::tls::{self, ClientAuthorizer, ClientTlsStream, InboundConnection, RequestedAccess};
+use crate::transport::Transport;
 use crate::unverified::{Source, Step};
 
 /// Like [`verify`], and counts the traffic for the cluster of the client.
@@ -56,8 +57,23 @@ pub(crate) async fn verify(
     let reservation = inbound.reservation.clone();
     reservation.enter(&proxy.unverified, Step::Terminated, inbound.client);
     let limit = Duration::from_secs(proxy.limits.handshake_seconds);
-    let (client, caller) =
-        tls::accept(inbound, applied, access, proxy.credentials(), limit).await?;
+    let log = inbound.log.clone();
+    let authorizer = Arc::new(ClientAuthorizer::new(Arc::clone(&applied), access));
+    let accepted = tls::accept(inbound, &authorizer, proxy.credentials(), limit).await;
+
+    if let Some(caller) = authorizer.verified_client() {
+        log.set_identity(&applied.config, &caller.id);
+        if let Err(RefusalReason::PolicyDenied) = accepted
+            && let RequestedAccess::Service(target) = authorizer.access()
+        {
+            let port = (Transport::Tcp, target);
+            proxy
+                .denials
+                .record(&applied.config, port, &caller.id, &log);
+        }
+    }
+
+    let (client, caller) = accepted?;
 
     let session_permit = if is_session && caller.id.is_gateway() {
         proxy.session_permits.try_acquire(caller.id.trust_domain())

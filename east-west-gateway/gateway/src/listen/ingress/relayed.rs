@@ -103,7 +103,7 @@ impl Relayed {
                     .iter()
                     .for_each(|side| relay::reset(&side.stream));
             }
-            proxy.metrics.connection_closed(outcome.label());
+            proxy.record_close(&self.tracked.log, &outcome);
         }
     }
 }

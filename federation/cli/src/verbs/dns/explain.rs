@@ -69,12 +69,20 @@ pub fn report(
     })?;
     let name = full_name(name)?;
 
-    let table = visible
+    let mut table = visible
         .view
         .clusters
         .get(from)
         .and_then(|cluster| table(visible, cluster))
         .unwrap_or_default();
+
+    // The agent reports the namespaces that it leaves out.
+    let services = &mut Arc::make_mut(&mut table).services;
+    if let Some(service) = service_of(&name)
+        && explain::lacks_namespace(all, &service, from)
+    {
+        services.remove(&service);
+    }
 
     let (code, records, reason) = match look_up(Some(&table), &name, kind) {
         None => {
@@ -178,8 +186,7 @@ fn service_of(name: &Name) -> Option<ServiceId> {
 }
 
 fn why_found(table: &DnsTable, name: &Name) -> String {
-    let Some((service, id)) = service_of(name).and_then(|id| Some((table.services.get(&id)?, id)))
-    else {
+    let Some(service) = service_of(name).and_then(|id| table.services.get(&id)) else {
         return "the agent has this record itself".to_owned();
     };
 
@@ -190,10 +197,7 @@ fn why_found(table: &DnsTable, name: &Name) -> String {
         DnsKind::Headless(_) => "the service is headless, so clients get its ready endpoints",
     };
 
-    format!(
-        "{kind}. A Kubernetes cluster without the namespace {} answers NXDOMAIN instead",
-        id.namespace
-    )
+    kind.to_owned()
 }
 
 fn why_missing(
@@ -213,6 +217,10 @@ fn why_missing(
     match explain::report(all, visible, &service, from).outcome {
         Outcome::NotExported => format!("no cluster exports {service}"),
         Outcome::OutOfScope => format!("{service} is not exported to cluster {from}"),
+        Outcome::NoNamespace => format!(
+            "{from} lacks the namespace; in {from}, run: kubectl create namespace {}",
+            service.namespace
+        ),
         _ => format!("{service} is headless, and has no ready endpoint that {from} can use"),
     }
 }

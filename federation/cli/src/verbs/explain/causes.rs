@@ -1,7 +1,7 @@
 //! What the agents know about an unexpected result, and the next step. `check` refers to `explain`,
 //! so no step here refers to `check`.
 
-use federation_health::diagnostics::PortMapping;
+use federation_health::diagnostics::{ExportNote, PortMapping};
 use federation_health::ignored::FILE;
 use federation_health::{CallHealth, Cause, IgnoredResource};
 use federation_model::spelling::nearest_service;
@@ -37,7 +37,11 @@ pub struct IgnoredRow {
     pub resource: IgnoredResource,
 }
 
-pub(super) fn lacks_namespace(all: &CatalogView, service: &ServiceId, from: &ClusterId) -> bool {
+pub(in crate::verbs) fn lacks_namespace(
+    all: &CatalogView,
+    service: &ServiceId,
+    from: &ClusterId,
+) -> bool {
     let reported = all.diagnostics.get(from);
     reported.is_some_and(|it| it.missing_namespaces.contains(&service.namespace))
 }
@@ -53,7 +57,13 @@ impl Causes {
         let ignored = ignored(all, service, from);
         let invalid_export = ignored.iter().find(|it| is_export(&it.resource));
 
+        let export_notes = export_notes(all, service, from);
+        let is_failing = unhealthy.is_some() || outcome == Outcome::NoReadyEndpoints;
+        let known_step = export_notes.iter().find_map(|(_, it)| it.next_step.clone());
+        let has_known_cause = is_failing && known_step.is_some();
+
         let next_step = match outcome {
+            Outcome::NoReadyEndpoints | Outcome::CallsFail if has_known_cause => known_step,
             Outcome::NotExported | Outcome::OutOfScope if let Some(export) = invalid_export => {
                 let IgnoredRow { cluster, resource } = export;
                 Some(format!(
@@ -80,16 +90,28 @@ impl Causes {
             Outcome::NoUsableExporter => {
                 Some("the routing table above shows the reason for each exporter".to_owned())
             }
-            Outcome::CallsFail | Outcome::Reachable | Outcome::NoPort => {
+            Outcome::CallsFail
+            | Outcome::Reachable
+            | Outcome::NoPort
+            | Outcome::NoLocalEndpoints => {
                 unhealthy.and_then(|health| Some(step_for(health.cause?, service, from)))
             }
         };
 
+        let mut notes = denials(all, service, from);
+        if let Some(health) = unhealthy
+            && notes.is_empty()
+            && !has_known_cause
+        {
+            notes = target_ports(all, service, health);
+        }
+
+        let about_exports = export_notes.iter();
+        notes.extend(about_exports.map(|(cluster, note)| format!("in {cluster}, {}", note.text)));
+
         Self {
             ignored,
-            notes: unhealthy
-                .map(|health| target_ports(all, service, health))
-                .unwrap_or_default(),
+            notes,
             requested_port: None,
             next_step,
         }
@@ -124,6 +146,43 @@ fn ignored(all: &CatalogView, service: &ServiceId, from: &ClusterId) -> Vec<Igno
     rows
 }
 
+/// What the exporting agents say about the exports that `from` may use.
+fn export_notes<'a>(
+    all: &'a CatalogView,
+    service: &ServiceId,
+    from: &ClusterId,
+) -> Vec<(&'a ClusterId, &'a ExportNote)> {
+    let mut notes = Vec::new();
+    for (cluster, reported) in &all.diagnostics {
+        let export = all.view.exports.get(service).and_then(|it| it.get(cluster));
+        if export.is_some_and(|export| export.visible_to(from)) {
+            let own = reported.export_notes.iter();
+            notes.extend(
+                own.filter(|it| it.service == *service)
+                    .map(|it| (cluster, it)),
+            );
+        }
+    }
+    notes
+}
+
+fn denials(all: &CatalogView, service: &ServiceId, from: &ClusterId) -> Vec<String> {
+    let key = (service.clone(), from.clone());
+    let mut notes = Vec::new();
+
+    for (cluster, reported) in &all.diagnostics {
+        let policies = match reported.denials.get(&key).map(String::as_str) {
+            None => continue,
+            Some("") => "an AuthorizationPolicy".to_owned(),
+            Some(names) => format!("the AuthorizationPolicy {names}"),
+        };
+        notes.push(format!(
+            "the east-west gateways of {cluster} deny connections from {from}, because of {policies}"
+        ));
+    }
+    notes
+}
+
 /// The ports of the pods to which the failing connections or requests go.
 fn target_ports(all: &CatalogView, service: &ServiceId, health: &CallHealth) -> Vec<String> {
     let failing = match health.cause {
@@ -156,6 +215,11 @@ fn step_for(cause: Cause, service: &ServiceId, from: &ClusterId) -> String {
 
     match cause {
         Cause::ConnectionsFail => format!("check that the pods listen on the targetPort, and that no policy denies the client: {describe}"),
+        Cause::PolicyDenied => format!(
+            "if {from} should have access, change the policy in the exporting cluster; a principal of {from} begins with its trust domain, \
+             and cluster.local means only the local cluster: kubectl -n {namespace} get authorizationpolicies -o yaml"
+        ),
+        Cause::NotExported => format!("export it again with {from} in its scope; isthmus incidents shows the change"),
         Cause::RequestsFail => format!("read the logs of the pods, and compare their port with the targetPort: {describe}"),
         Cause::NoReadyEndpoints | Cause::FewReadyEndpoints => format!("check the readiness of the pods: {describe}"),
         Cause::NoGateway | Cause::GatewaysUnreachable => {

@@ -69,6 +69,10 @@ impl Explanation {
             Outcome::NoNamespace => {
                 format!("{host} does not resolve in cluster {from}, which lacks the namespace")
             }
+            Outcome::NoLocalEndpoints => format!(
+                "{} has no ready endpoints in cluster {from}",
+                host.replace(".svc.clusterset.local", ".svc.cluster.local")
+            ),
             Outcome::NoPort => format!(
                 "{host} has no port {}",
                 self.causes.requested_port.unwrap_or_default()

@@ -28,6 +28,7 @@ const PAGES = [
   { path: "trust", title: "Trust", load: () => import("./pages/trust.js") },
   { path: "servers", title: "Servers", load: () => import("./pages/servers.js") },
   { path: "audit", title: "Audit", load: () => import("./pages/audit.js") },
+  { path: "transfers", title: "Transfers", load: () => import("./pages/transfers.js") },
 ];
 /** Pages of single objects, by the first part of the path and the number of names that follow. */
 const OBJECTS = {
@@ -121,7 +122,7 @@ function errorView(error) {
 
 function showNavigation(current) {
   const link = ({ path, title }, index) =>
-    h("a", { href: page(path), "aria-current": path === current.path && "page", title: `${title} (${index + 1})` }, title);
+    h("a", { href: page(path), "aria-current": path === current.path && "page", title: `${title} (${(index + 1) % 10})` }, title);
   patch(document.getElementById("pages"), h("nav", { id: "pages", class: "pages", "aria-label": "Pages" }, PAGES.map(link)));
   // On a narrow screen the link may be outside the visible part.
   document.querySelector("#pages [aria-current]")?.scrollIntoView({ block: "nearest", inline: "nearest" });

@@ -8,11 +8,12 @@ const drawn = new Map();
 
 /**
  * A chart of `series`, a list of `{ label, color, values, fill, dashed }` with one value per time; null leaves a gap. `format`
- * turns a value into text. The axis reaches at least to `least`. `marks` are events, `{ at, text }`, the oldest first.
+ * turns a value into text. The axis reaches at least to `least`. `marks` are events, `{ at, text }`, the oldest first. `bands`
+ * are outages, `{ from, to }`. With `stepped`, a value holds until the next time.
  */
-export function chart({ key, label, times, series, format, least = 0, marks = [] }) {
+export function chart({ key, label, times, series, format, least = 0, marks = [], bands = [], stepped = false }) {
   const element = h("div", { class: "chart", "data-key": key, "data-chart": key, role: "img", "aria-label": label });
-  element.chart = { times, series, format, least, marks };
+  element.chart = { times, series, format, least, marks, bands, stepped };
   return element;
 }
 
@@ -66,7 +67,8 @@ function options(element, series, format, least) {
     fill: fill && color(name).replace(/^rgb\((.*)\)$/, "rgba($1, 0.14)"),
     width: 1.6,
     dash: dashed ? [4, 4] : undefined,
-    points: { size: 4 },
+    paths: element.chart.stepped ? uPlot.paths.stepped({ align: 1 }) : undefined,
+    points: element.chart.stepped ? { show: false } : { size: 4 },
     value: (_plot, value) => (value === null || value === undefined ? "–" : format(value)),
   });
   return {
@@ -74,12 +76,21 @@ function options(element, series, format, least) {
     height: HEIGHT,
     ms: 1,
     scales: { y: { range: (_plot, _min, max) => [0, Math.max(max ?? 0, least, Number.EPSILON) * 1.1] } },
-    hooks: { draw: [(plot) => drawMarks(plot, element.chart.marks, color("--text"))] },
+    hooks: { draw: [(plot) => drawBands(plot, element.chart.bands, color("--bad")), (plot) => drawMarks(plot, element.chart.marks, color("--text"))] },
     padding: [18, 24, 0, 0],
     cursor: { y: false },
     axes: [{ ...axis, space: 90 }, { ...axis, size: 66, values: (_plot, values) => values.map((value) => (value === null ? "" : format(value))) }],
     series: [{ value: (_plot, at) => (at ? new Date(at).toLocaleString() : "–") }, ...series.map(line)],
   };
+}
+
+function drawBands(plot, bands, color) {
+  const { ctx: canvas, bbox: area } = plot;
+  const position = (at) => Math.min(area.left + area.width, Math.max(area.left, plot.valToPos(at, "x", true)));
+  canvas.save();
+  Object.assign(canvas, { fillStyle: color, globalAlpha: 0.16 });
+  for (const { from, to } of bands) canvas.fillRect(position(from), area.top, Math.max(devicePixelRatio, position(to) - position(from)), area.height);
+  canvas.restore();
 }
 
 /** A vertical line for each event. Its text is left out if it would cover the one before. */

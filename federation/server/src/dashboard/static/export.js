@@ -23,10 +23,10 @@ export const exportLinks = (request) =>
     h("a", { href: DATA_ROOT + request, download: "isthmus.json", title: "All data of this page" }, "JSON"),
   );
 
-/** Saves all tables of the page, with an empty line between two of them. */
+/** Saves all tables of the page, with an empty line between two of them. A `data` element gives the exact value of its cell. */
 export function saveCsv() {
   const tables = [...document.querySelectorAll("#page table:not(.u-legend)")];
-  const cell = (element) => quote(element.innerText.trim().replaceAll(/\s+/g, " "));
+  const cell = (element) => quote(element.querySelector("data")?.value ?? element.innerText.trim().replaceAll(/\s+/g, " "));
   const lines = tables.map((table) => [...table.rows].map((row) => [...row.cells].map(cell).join(",")).join("\r\n"));
   const url = URL.createObjectURL(new Blob([`${lines.join("\r\n\r\n")}\r\n`], { type: "text/csv" }));
   const link = h("a", { href: url, download: `isthmus-${document.getElementById("page").className.replace("page-", "")}.csv` });

@@ -4,7 +4,7 @@ import { redrawCharts } from "./chart.js";
 import { h } from "./dom.js";
 
 const SHORTCUTS = [
-  ["1 … 9", "Go to a page"],
+  ["1 … 9, 0", "Go to a page"],
   ["j  k", "Next or previous row"],
   ["Enter", "Open the selected row"],
   ["/", "Search on this page"],
@@ -32,7 +32,7 @@ export function initKeys() {
 
 /** Returns whether the key is a shortcut. */
 function handleKey(key, dialog) {
-  if (key >= "1" && key <= "9") return click(document.querySelector(`#pages a:nth-child(${key})`));
+  if (/^\d$/.test(key)) return click(document.querySelector(`#pages a:nth-child(${key === "0" ? 10 : key})`));
   switch (key) {
     case "/":
       return focus(document.querySelector("#page input[type=search]"));

@@ -292,7 +292,7 @@ fn unhealthy_imports(snapshot: &DashboardSnapshot, id: &ClusterId) -> Vec<Unheal
 
 fn link_rows(snapshot: &DashboardSnapshot, cluster: &Cluster) -> Vec<LinkRow> {
     let links = snapshot.state.clusters().filter_map(|to| {
-        let (link, _) = present(snapshot, &cluster.id, &to.id)?;
+        let link = present(snapshot, &cluster.id, &to.id)?;
         Some(LinkRow {
             to: to.id.to_string(),
             micros: link.round_trip_micros.map(|[p50, ..]| p50),

@@ -1,22 +1,25 @@
 //! Latency between the clusters: the round trips of their gateways, and the latency of calls.
 
+mod link;
+mod slowness;
+
 use std::collections::BTreeMap;
 
 use federation_health::HealthState;
 use federation_health::measurements::LinkSample;
 use federation_model::link::Percentiles;
 use federation_model::traffic::Figures;
-use federation_model::{Cluster, ClusterId, Connectivity, Path, Recovery, Traffic};
+use federation_model::{Cluster, ClusterId, Connectivity, Path, Traffic};
 use serde::Serialize;
 
+use self::link::{LinkDetails, link_details};
+use self::slowness::{Slowness, slowness};
 use super::calls::sums;
 use crate::dashboard::snapshot::DashboardSnapshot;
-use crate::history::failovers::Failover;
 use crate::history::flows;
 use crate::history::links::ClusterPair;
 
-/// Maximum number of failovers of a link.
-const MAX_FAILOVERS: usize = 200;
+pub(super) const NO_PATH: &str = "no path";
 
 /// The latency matrix.
 #[derive(Debug, Serialize)]
@@ -33,6 +36,8 @@ pub(super) struct Latency {
     flows: Vec<Vec<Option<FlowSummary>>>,
     /// The paths that are not direct, in the same order as `rows`.
     paths: Vec<Vec<Option<String>>>,
+    #[serde(flatten)]
+    slowness: Slowness,
     /// The requested link and its reverse.
     pair: Option<[LinkDetails; 2]>,
 }
@@ -44,72 +49,45 @@ struct ClusterRef {
     connectivity: Option<Connectivity>,
 }
 
-/// Median round trip in microseconds (`None`: never measured), percentage of lost probes, and
-/// whether the target responds. A tuple without names keeps the JSON small: there is one per pair
-/// of clusters.
+/// Median round trip in microseconds (`None`: never measured), percentage of lost probes, whether
+/// the target responds, and the time of the last round trip, if known. A tuple without names keeps
+/// the JSON small: there is one per pair of clusters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-struct LinkSummary(Option<u32>, u8, bool);
+struct LinkSummary(Option<u32>, u8, bool, Option<u64>);
 
 /// Bytes per second, and retransmitted segments per million.
 #[derive(Debug, Serialize)]
 struct FlowSummary(u64, Option<u32>);
 
-/// One link.
-#[derive(Debug, Serialize)]
-struct LinkDetails {
-    from: String,
-    to: String,
-    /// 50th, 90th and 99th percentile of the round trip, in microseconds.
-    spread: Option<[u32; 3]>,
-    lost: u8,
-    answers: bool,
-    /// Since when the target does not respond.
-    since: Option<u64>,
-    /// Samples over time: timestamp, the three percentiles, lost probes since the last sample in
-    /// percent, and whether the target responded.
-    history: Vec<(u64, u32, u32, u32, u8, bool)>,
-    /// For each of these samples, the 50th, 95th and 99th percentile of the calls since the one
-    /// before.
-    call_history: Vec<Option<[u32; 3]>>,
-    /// The latest first.
-    failovers: Vec<Failover>,
-    /// Number of probes in the history, and of the lost ones.
-    probes: u64,
-    lost_probes: u64,
-    /// Time between two samples. A longer pause means that nothing was measured.
-    interval_millis: u64,
-}
-
-/// A link at present: as measured, or else as replicated, which is rounded. A cluster without a
-/// gateway measures none.
+/// A link at present: as measured, or else as replicated, which is rounded and has no age. A cluster
+/// without a gateway measures none.
 pub(super) fn present(
     snapshot: &DashboardSnapshot,
     from: &ClusterId,
     to: &ClusterId,
-) -> Option<(LinkSample, u8)> {
+) -> Option<LinkSample> {
     let measurements = snapshot.live.of(from);
-    if measurements
-        .as_ref()
-        .is_some_and(|measurements| measurements.gateways_stopped())
-    {
+    if measurements.is_some_and(|measurements| measurements.gateways_stopped()) {
         return None;
     }
 
     let inputs = snapshot.inputs(from);
     let link = inputs.links.get(to)?;
-    let replicated = || {
-        let round_trip_micros = link.round_trip.map(|Percentiles { p50, p90, p99 }| {
+    let replicated = || LinkSample {
+        reachable: link.is_reachable(),
+        round_trip_micros: link.round_trip.map(|Percentiles { p50, p90, p99 }| {
             [p50, p90, p99].map(|round_trip| round_trip.micros())
-        });
-        LinkSample {
-            reachable: link.is_reachable(),
-            round_trip_micros,
-            ..LinkSample::default()
-        }
+        }),
+        loss_percent: link.loss_percent,
+        ..LinkSample::default()
     };
 
-    let measured = measurements.and_then(|measurements| measurements.links.get(to).cloned());
-    Some((measured.unwrap_or_else(replicated), link.loss_percent))
+    Some(snapshot.live.link(from, to).unwrap_or_else(replicated))
+}
+
+fn measured_at(snapshot: &DashboardSnapshot, link: &LinkSample) -> Option<u64> {
+    let age_ms = link.age_ms?;
+    Some(snapshot.now.0.saturating_sub(age_ms.into()))
 }
 
 /// The path between two clusters at present, regardless of failover policies: `reverse`,
@@ -140,7 +118,7 @@ pub(super) fn indirect_path(
     };
 
     match paths.into_iter().min_by_key(is_drained) {
-        None => Some("no path".to_owned()),
+        None => Some(NO_PATH.to_owned()),
         Some(Path::Direct) => None,
         Some(path) => Some(path.to_string()),
     }
@@ -156,9 +134,10 @@ pub(super) fn latency(
 
     let row = |from: &&Cluster| {
         let summary = |to: &&Cluster| {
-            let (sample, loss_percent) = present(snapshot, &from.id, &to.id)?;
-            let median = sample.round_trip_micros.map(|[p50, _, _]| p50);
-            Some(LinkSummary(median, loss_percent, sample.reachable))
+            let link = present(snapshot, &from.id, &to.id)?;
+            let median = link.round_trip_micros.map(|[p50, _, _]| p50);
+            let at = measured_at(snapshot, &link);
+            Some(LinkSummary(median, link.loss_percent, link.reachable, at))
         };
         clusters.iter().map(summary).collect()
     };
@@ -222,6 +201,7 @@ pub(super) fn latency(
         calls: clusters.iter().map(calls_of).collect(),
         rows: clusters.iter().map(row).collect(),
         clusters: clusters.iter().map(cluster_ref).collect(),
+        slowness: slowness(snapshot),
         pair,
     })
 }
@@ -239,88 +219,11 @@ fn services_down(snapshot: &DashboardSnapshot) -> BTreeMap<(&ClusterId, &Cluster
     counts
 }
 
-fn link_details(snapshot: &DashboardSnapshot, from: &ClusterId, to: &ClusterId) -> LinkDetails {
-    let present = present(snapshot, from, to);
-    let history = snapshot.past.links().of(&(from.clone(), to.clone()));
-
-    let recovery = snapshot
-        .inputs(from)
-        .links
-        .get(to)
-        .map(|link| link.recovery);
-
-    let mut points = Vec::new();
-    let mut probes = 0;
-    let mut lost = 0;
-    let mut before = None::<LinkSample>;
-    let call_history = history.iter().map(|(.., calls)| *calls).collect();
-
-    let failovers = snapshot
-        .past
-        .failovers()
-        .between(from, to)
-        .take(MAX_FAILOVERS)
-        .cloned()
-        .collect();
-
-    for (at, sample, _) in history {
-        // Gateways count from their start, so a lower number means that one was restarted.
-        let since = |now: u64, then: u64| now.checked_sub(then).unwrap_or(now);
-        let [sent, missing] = before.map_or([0, 0], |before| {
-            [
-                since(sample.probes, before.probes),
-                since(sample.lost, before.lost),
-            ]
-        });
-
-        probes += sent;
-        lost += missing;
-
-        let [p50, p90, p99] = sample.round_trip_micros.unwrap_or_default();
-        points.push((
-            at.0,
-            p50,
-            p90,
-            p99,
-            percent(missing, sent),
-            sample.reachable,
-        ));
-
-        before = Some(sample);
-    }
-
-    LinkDetails {
-        from: from.to_string(),
-        to: to.to_string(),
-        spread: present
-            .as_ref()
-            .and_then(|(sample, _)| sample.round_trip_micros),
-        lost: present
-            .as_ref()
-            .map_or(0, |(_, loss_percent)| *loss_percent),
-        answers: present.is_none_or(|(sample, _)| sample.reachable),
-        since: match recovery {
-            Some(Recovery::Down { since }) => Some(since.0),
-            _ => None,
-        },
-        history: points,
-        call_history,
-        failovers,
-        probes,
-        lost_probes: lost,
-        interval_millis: snapshot.past.links().interval(),
-    }
-}
-
-fn percent(part: u64, all: u64) -> u8 {
-    u8::try_from((part.min(all) * 100).checked_div(all).unwrap_or(0)).unwrap_or(100)
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
 
-    use federation_model::{Command, FailoverInputs, Link, RoundTrip, UnixMillis};
+    use federation_model::{Command, FailoverInputs, Link, Recovery, RoundTrip, UnixMillis};
 
     use super::*;
     use crate::dashboard::test_state::TestState;
@@ -371,8 +274,8 @@ mod tests {
             latency.rows[0],
             [
                 None,
-                Some(LinkSummary(Some(1_000), 3, false)),
-                Some(LinkSummary(Some(82_000), 3, true))
+                Some(LinkSummary(Some(1_000), 3, false, None)),
+                Some(LinkSummary(Some(82_000), 3, true, None))
             ]
         );
         assert_eq!(latency.rows[1], [None; 3]);

@@ -1,5 +1,7 @@
 //! The map: live traffic and planned routing between clusters, or of one cluster with its details.
 
+mod routes;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
@@ -7,12 +9,10 @@ use federation_health::Severity;
 use federation_model::{Cluster, ClusterId, Connectivity, Region};
 use serde::Serialize;
 
-use super::calls::sums;
-use super::latency::{indirect_path, present};
+use self::routes::{PlannedFlow, add_cut_links, add_traffic, cluster_routes, new_route};
 use super::overview::{ClusterState, last_heartbeat};
 use super::problems::severity_of;
 use crate::dashboard::snapshot::DashboardSnapshot;
-use crate::history::flows;
 
 /// With more clusters than this, the map shows routes between regions.
 const MAX_CLUSTERS: usize = 6;
@@ -47,26 +47,6 @@ struct ClusterNode {
     connectivity: Option<Connectivity>,
 }
 
-/// A planned route.
-#[derive(Debug, Default, Serialize, PartialEq, Eq)]
-struct PlannedFlow {
-    from: String,
-    to: String,
-    /// Number of services.
-    services: u32,
-    /// Median round trip between the gateways in microseconds, if measured.
-    micros: Option<u32>,
-    /// Whether the gateways respond; true if not measured.
-    answers: bool,
-    /// The path between two clusters, unless it is direct.
-    path: Option<String>,
-    /// The data between two clusters within the last minute, in both directions, if measured.
-    bytes_per_second: Option<u64>,
-    /// Calls per minute at present, and the failed ones.
-    calls: u64,
-    failed: u64,
-}
-
 /// Details of one cluster.
 #[derive(Debug, Serialize)]
 struct ClusterDetails {
@@ -79,34 +59,6 @@ struct ClusterDetails {
     version: Option<String>,
     ready: u32,
     total: u32,
-}
-
-/// Adds the present calls to the planned routes. Calls on other routes, for example during a
-/// failover, get a route without planned services. `node` maps a cluster to its node on the map;
-/// calls within a region are a route from it to itself.
-fn add_traffic(
-    snapshot: &DashboardSnapshot,
-    routes: &mut Vec<PlannedFlow>,
-    node: impl Fn(&str) -> Option<String>,
-) {
-    let sums = sums(snapshot, |from, (_, to)| {
-        node(from.as_str()).zip(node(to.as_ref().filter(|to| *to != from)?.as_str()))
-    });
-
-    for ((from, to), figures) in sums {
-        let index = routes
-            .iter()
-            .position(|route| route.from == from && route.to == to);
-        let index = index.unwrap_or_else(|| {
-            routes.push(new_route(&from, &to, 0));
-            routes.len() - 1
-        });
-
-        if let Some(route) = routes.get_mut(index) {
-            route.calls = figures.whole_per_minute();
-            route.failed = route.calls.saturating_mul(figures.failed_share.into()) / 1_000;
-        }
-    }
 }
 
 /// The map of all clusters.
@@ -138,9 +90,9 @@ pub(super) fn map(snapshot: &DashboardSnapshot) -> Map {
         .iter()
         .map(|node| (node.id.as_str(), node.region.clone().unwrap_or_default()))
         .collect();
-    add_traffic(snapshot, &mut flows, |cluster| {
-        regions.get(cluster).cloned()
-    });
+    let region_of = |cluster: &str| regions.get(cluster).cloned();
+    add_traffic(snapshot, &mut flows, region_of);
+    add_cut_links(snapshot, &mut flows, region_of);
 
     Map {
         between: RouteLevel::Regions,
@@ -195,64 +147,6 @@ fn gateway_text(cluster: &Cluster, gateway: &SocketAddr) -> String {
     }
 }
 
-fn new_route(from: &str, to: &str, services: u32) -> PlannedFlow {
-    let from = from.to_owned();
-    let to = to.to_owned();
-    PlannedFlow {
-        from,
-        to,
-        services,
-        answers: true,
-        ..PlannedFlow::default()
-    }
-}
-
-/// The routes from and to one cluster, or between all clusters, with their links.
-fn cluster_routes(snapshot: &DashboardSnapshot, only: Option<&ClusterId>) -> Vec<PlannedFlow> {
-    let is_shown = |route: &PlannedFlow| {
-        only.is_none_or(|id| route.from == id.as_str() || route.to == id.as_str())
-    };
-    let planned = snapshot.routing().cluster_pairs();
-    let planned =
-        planned.map(|(from, to, services)| new_route(from.as_str(), to.as_str(), services));
-    let mut routes: Vec<PlannedFlow> = planned.filter(is_shown).collect();
-    add_traffic(snapshot, &mut routes, |cluster| Some(cluster.to_owned()));
-    routes.retain(is_shown);
-
-    let flows = flows::between(
-        &snapshot.clusters.keys().collect(),
-        &snapshot.live,
-        &snapshot.past,
-        snapshot.now,
-    );
-
-    let cluster = |name: &str| snapshot.state.cluster(&name.parse().ok()?);
-
-    for route in &mut routes {
-        let Some((from, to)) = cluster(&route.from).zip(cluster(&route.to)) else {
-            continue;
-        };
-
-        let link = present(snapshot, &from.id, &to.id).map(|(sample, _)| sample);
-        route.micros = link
-            .as_ref()
-            .and_then(|link| link.round_trip_micros)
-            .map(|[p50, ..]| p50);
-        route.answers = link.is_none_or(|link| link.reachable);
-        route.path = indirect_path(snapshot, from, to);
-
-        let directions = [(from, to), (to, from)]
-            .map(|(from, to)| flows.0.get(&(from.id.clone(), to.id.clone())));
-        let rates = directions
-            .into_iter()
-            .flatten()
-            .map(|flow| flow.bytes_per_second());
-        route.bytes_per_second = rates.reduce(u64::saturating_add);
-    }
-
-    routes
-}
-
 fn cluster_node(snapshot: &DashboardSnapshot, cluster: &Cluster) -> ClusterNode {
     ClusterNode {
         id: cluster.id.to_string(),
@@ -271,8 +165,38 @@ fn cluster_node(snapshot: &DashboardSnapshot, cluster: &Cluster) -> ClusterNode 
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use federation_model::{Command, FailoverInputs, Link, Recovery, UnixMillis};
+
     use super::*;
     use crate::dashboard::test_state::TestState;
+
+    #[test]
+    fn cut_link_is_shown_without_a_planned_route() {
+        let mut clusterset = TestState::new(&["east", "west"]);
+        let link = Link {
+            recovery: Recovery::Down {
+                since: UnixMillis(1),
+            },
+            round_trip: None,
+            loss_percent: 100,
+            relays: Vec::new(),
+            is_lossy: false,
+        };
+        clusterset.apply(Command::PutFailoverInputs {
+            cluster: "east".parse().unwrap(),
+            instance: "0".repeat(32).parse().unwrap(),
+            inputs: Arc::new(FailoverInputs {
+                links: [("west".parse().unwrap(), link)].into(),
+                ..FailoverInputs::default()
+            }),
+        });
+
+        let mut cut = new_route("east", "west", 0);
+        cut.answers = false;
+        assert_eq!(map(&clusterset.snapshot()).flows, [cut]);
+    }
 
     #[test]
     fn large_clustersets_show_routes_between_regions() {

@@ -10,6 +10,7 @@ use federation_model::traffic::{Figures, Rates, TrafficReport};
 use federation_model::{Cluster, ClusterId, Lease, Traffic};
 use serde::Serialize;
 
+use super::calls::{UnavailableImport, unavailable_imports};
 use super::capacity::{Coverage, Shortage};
 use super::drains::{ActiveDrain, drains};
 use super::problems::{HealthSummary, ProblemRow, problems, severity_of};
@@ -39,6 +40,8 @@ pub(super) struct Overview {
     exports: u32,
     /// All edges of the service graph within the last minute.
     calls: Figures,
+    /// Their calls are not counted.
+    unavailable: Vec<UnavailableImport>,
     /// Their rates per minute, by the part of the path that has mTLS.
     security: BTreeMap<Security, f64>,
     clusters: Vec<ClusterRow>,
@@ -206,6 +209,7 @@ pub(super) fn overview(snapshot: &DashboardSnapshot) -> Overview {
             .values()
             .fold(0, |sum, summary| sum.saturating_add(summary.exports)),
         calls: totals.all.figures(),
+        unavailable: unavailable_imports(snapshot),
         security: totals
             .by_security
             .iter()

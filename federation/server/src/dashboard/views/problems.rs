@@ -63,11 +63,15 @@ impl From<&Problem> for ProblemRow {
     }
 }
 
-/// The highest severity of the problems that a cluster causes. A cut link marks neither of its
-/// ends.
+/// The highest severity of the problems that a cluster causes. A cut or slow link marks neither
+/// of its ends.
 pub(super) fn severity_of(snapshot: &DashboardSnapshot, cluster: &ClusterId) -> Option<Severity> {
     let causes = |problem: &&Problem| {
-        let is_about_link = matches!(problem, Problem::Calls(calls) if calls.cause.is_about_link());
+        let is_about_link = match problem {
+            Problem::Calls(calls) => calls.cause.is_about_link(),
+            Problem::LinkSlow(_) => true,
+            _ => false,
+        };
         !is_about_link
             && problem
                 .clusters()
@@ -131,6 +135,7 @@ fn runbook(problem: &Problem) -> &'static str {
         | Problem::TokenNeeded { .. }
         | Problem::ClockDiffers { .. } => "certificate-ending",
         Problem::Calls(_)
+        | Problem::LinkSlow(_)
         | Problem::DiskFull { .. }
         | Problem::SharedCa { .. }
         | Problem::AgentRefused(_)
@@ -153,6 +158,10 @@ fn page(problem: &Problem) -> String {
             if calls.cause.is_about_link()
                 && let [from, to] = calls.clusters.as_slice() =>
         {
+            format!("latency?from={from}&to={to}")
+        }
+        Problem::LinkSlow(link) => {
+            let [from, to] = &link.clusters;
             format!("latency?from={from}&to={to}")
         }
         Problem::Calls(calls) => match (calls.services.as_slice(), calls.down + calls.degraded) {

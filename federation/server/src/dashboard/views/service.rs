@@ -14,7 +14,8 @@ use federation_model::{
 };
 use serde::Serialize;
 
-use self::past::{CallHistory, ServiceChange, changes, history};
+pub(super) use self::past::removed_service;
+use self::past::{Past, past};
 use self::routing::{ClientRouting, FailureRouting, failures, routing};
 pub(super) use self::routing::{client_loads, rank};
 use self::rules::{ClientRules, access, rules};
@@ -56,10 +57,8 @@ pub(super) struct Service {
     /// The drains that cover any of its endpoints.
     drains: Vec<ActiveDrain>,
     calls: Vec<CallRates>,
-    /// The calls within the last day, by calling cluster.
-    history: Vec<CallHistory>,
-    /// The last changes, latest first.
-    changes: Vec<ServiceChange>,
+    #[serde(flatten)]
+    past: Past,
 }
 
 /// Health of the calls from one cluster.
@@ -201,8 +200,7 @@ pub(super) fn service(
                 .is_some_and(|export| scope.affects(export))
         }),
         calls: rates(snapshot, |_, service, _| service == id),
-        history: history(snapshot, id),
-        changes: changes(snapshot, id),
+        past: past(snapshot, id),
     })
 }
 

@@ -1,5 +1,8 @@
 //! The list of services: filtered, sorted and paged.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
 use federation_health::HealthState;
 use federation_model::traffic::Figures;
 use federation_model::{ClusterId, Export, ServiceId};
@@ -40,7 +43,7 @@ pub(crate) enum Sort {
     Ready,
     /// By number of calls, descending.
     Calls,
-    /// Highest share of failed calls first.
+    /// Unavailable ones first, and then the highest share of failed calls.
     Failed,
 }
 
@@ -84,6 +87,8 @@ struct Row {
     /// Calls per minute at present, and failed ones in thousandths.
     calls: u64,
     failed: u64,
+    /// The longest time within the last minute for which it was unavailable in a client cluster.
+    unavailable_millis: u64,
     ports: String,
     vip: Option<String>,
     /// The first exporters.
@@ -161,17 +166,23 @@ pub(super) fn services(snapshot: &DashboardSnapshot, query: &Query) -> Services 
     let calls_of =
         |summary: &ServiceSummary| calls.get(&summary.service).copied().unwrap_or_default();
 
+    let mut unavailable: BTreeMap<ServiceId, u64> = BTreeMap::new();
+    for (import, outage) in snapshot.past.outages().last_minute(snapshot.now) {
+        let longest = unavailable.entry(import.service).or_default();
+        *longest = outage.millis.max(*longest);
+    }
+    let unavailable_ms =
+        |summary: &ServiceSummary| unavailable.get(&summary.service).copied().unwrap_or(0);
+
     // Stable sorts keep the order by name.
     match query.sort {
         Sort::State => found.sort_by_key(|summary| health(summary)),
         Sort::Name => {}
         Sort::Ready => found.sort_by_key(|summary| summary.ready),
-        Sort::Calls => {
-            found.sort_by_key(|summary| std::cmp::Reverse(calls_of(summary).whole_per_minute()))
-        }
-        Sort::Failed => {
-            found.sort_by_key(|summary| std::cmp::Reverse(calls_of(summary).failed_share))
-        }
+        Sort::Calls => found.sort_by_key(|summary| Reverse(calls_of(summary).whole_per_minute())),
+        Sort::Failed => found.sort_by_key(|summary| {
+            Reverse((unavailable_ms(summary), calls_of(summary).failed_share))
+        }),
     }
 
     let last_page = found.len().saturating_sub(1) / PAGE;
@@ -184,7 +195,14 @@ pub(super) fn services(snapshot: &DashboardSnapshot, query: &Query) -> Services 
         .iter()
         .skip(first)
         .take(PAGE)
-        .map(|summary| row(snapshot, summary, calls_of(summary)))
+        .map(|summary| {
+            row(
+                snapshot,
+                summary,
+                calls_of(summary),
+                unavailable_ms(summary),
+            )
+        })
         .collect();
 
     Services {
@@ -210,7 +228,12 @@ pub(super) fn count(snapshot: &DashboardSnapshot, state: HealthState) -> usize {
         .count()
 }
 
-fn row(snapshot: &DashboardSnapshot, summary: &ServiceSummary, calls: Figures) -> Row {
+fn row(
+    snapshot: &DashboardSnapshot,
+    summary: &ServiceSummary,
+    calls: Figures,
+    unavailable_millis: u64,
+) -> Row {
     let exports: Vec<&Export> = snapshot.state.exports_of(&summary.service).collect();
     let exporter = |export: &&Export| Exporter {
         cluster: export.cluster.to_string(),
@@ -232,6 +255,7 @@ fn row(snapshot: &DashboardSnapshot, summary: &ServiceSummary, calls: Figures) -
         total: summary.total,
         calls: calls.whole_per_minute(),
         failed: calls.failed_share.into(),
+        unavailable_millis,
         ports: exports
             .first()
             .map(|export| ports(export))

@@ -12,20 +12,12 @@ pub(super) use self::entries::Entry;
 pub(crate) use self::entries::EntryKind;
 pub(super) use self::events::{Event, EventKind};
 use self::events::{Span, TimelineBuilder};
+use super::Period;
 use crate::dashboard::snapshot::DashboardSnapshot;
+use crate::history::incident_details::DetailSources;
 
 /// Maximum number of listed events.
 const MAX_EVENTS: usize = 200;
-const HOUR_MILLIS: u64 = 3_600_000;
-
-/// The period shown.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Window {
-    #[default]
-    Hour,
-    Day,
-    Week,
-}
 
 #[derive(Debug, Serialize)]
 pub(super) struct Timeline {
@@ -41,14 +33,14 @@ pub(super) struct Timeline {
     entries: Vec<Entry>,
     /// Number of all entries in the period.
     found: usize,
+    /// The part of the period in which this server did not run.
+    unrecorded_millis: u64,
 }
 
 /// The period and the entries that are shown.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Query {
-    pub(crate) window: Window,
-    /// Start and end in milliseconds since 1970, instead of the window.
-    pub(crate) range: Option<(u64, u64)>,
+    pub(crate) period: Period,
     pub(crate) kind: Option<EntryKind>,
     /// Words that the text must contain; lower case.
     pub(crate) text: String,
@@ -59,28 +51,6 @@ pub(crate) struct Query {
 struct Lane {
     cluster: String,
     spans: Vec<Span>,
-}
-
-impl Window {
-    fn millis(self) -> u64 {
-        match self {
-            Self::Hour => HOUR_MILLIS,
-            Self::Day => 24 * HOUR_MILLIS,
-            Self::Week => 7 * 24 * HOUR_MILLIS,
-        }
-    }
-}
-
-impl std::str::FromStr for Window {
-    type Err = ();
-    fn from_str(text: &str) -> Result<Self, ()> {
-        match text {
-            "" | "hour" => Ok(Self::Hour),
-            "day" => Ok(Self::Day),
-            "week" => Ok(Self::Week),
-            _ => Err(()),
-        }
-    }
 }
 
 /// All events in the audit log, oldest first.
@@ -105,10 +75,9 @@ pub(super) fn entries(snapshot: &DashboardSnapshot, events: &[Event]) -> Vec<Ent
 }
 
 pub(super) fn timeline(snapshot: &DashboardSnapshot, query: &Query) -> Timeline {
-    let last = snapshot.now.0;
-    let (from, to) = query
-        .range
-        .unwrap_or_else(|| (last.saturating_sub(query.window.millis()), last));
+    let [since, until] = query.period.bounds(snapshot.now);
+    let from = since.0;
+    let to = until.0;
     let TimelineBuilder {
         spans, mut events, ..
     } = TimelineBuilder::of(&snapshot.state);
@@ -139,6 +108,11 @@ pub(super) fn timeline(snapshot: &DashboardSnapshot, query: &Query) -> Timeline 
 
     let found = entries.len();
     entries.truncate(MAX_EVENTS);
+    let sources = DetailSources::new(&snapshot.past, &snapshot.state, snapshot.now);
+    for entry in &mut entries {
+        entry.add_details(&sources);
+    }
+
     events.retain(|event| (from..=to).contains(&event.at));
     events.reverse();
     events.truncate(MAX_EVENTS);
@@ -152,6 +126,7 @@ pub(super) fn timeline(snapshot: &DashboardSnapshot, query: &Query) -> Timeline 
         events,
         entries,
         found,
+        unrecorded_millis: snapshot.past.transfers().unrecorded_ms(since, until),
     }
 }
 
@@ -163,6 +138,7 @@ mod tests {
     use super::events::SpanKind;
     use super::*;
     use crate::dashboard::test_state::TestState;
+    use crate::dashboard::views::period::{HOUR_MILLIS, Window};
 
     #[test]
     fn disconnects_and_drains_have_start_and_end() {
@@ -299,7 +275,7 @@ mod tests {
             let timeline = timeline(
                 &clusterset.snapshot(),
                 &Query {
-                    window,
+                    period: Period::Last(window),
                     ..Query::default()
                 },
             );

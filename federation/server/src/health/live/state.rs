@@ -7,7 +7,6 @@ use std::time::Duration;
 use federation_health::measurements::{ClusterSignals, Measurements};
 use federation_kit::long_link::stall_time;
 use federation_model::traffic::TrafficStats;
-use federation_model::traffic::failure::FAILURE_LIFETIME;
 use federation_model::{
     Cluster, ClusterId, FailoverInputs, Lease, Rate, ServerId, ServiceId, State, UnixMillis,
 };
@@ -77,7 +76,7 @@ impl Live {
         let mut failing_calls = before
             .map(|before| before.failing_calls)
             .unwrap_or_default();
-        failing_calls.retain(|_, (_, at)| now.duration_since(*at) < FAILURE_LIFETIME);
+        failing_calls.retain(|_, (calls, at)| now.duration_since(*at) < calls.failure_lifetime());
 
         for (service, calls) in measurements.traffic.by_service() {
             if calls.failure().is_some() {
@@ -190,10 +189,14 @@ impl Live {
             failing_calls: live
                 .into_iter()
                 .flat_map(|live| &live.failing_calls)
-                .filter(|(_, (_, at))| at.elapsed() < FAILURE_LIFETIME)
+                .filter(|(_, (calls, at))| at.elapsed() < calls.failure_lifetime())
                 .map(|(service, (calls, _))| (service.clone(), calls.clone()))
                 .collect(),
             failing_targets,
+            withdrawn: BTreeSet::new(),
+            denials: live
+                .map(|live| live.measurements.diagnostics.denials.clone())
+                .unwrap_or_default(),
             rejecting_proxies: live
                 .into_iter()
                 .flat_map(|live| &live.measurements.proxies)

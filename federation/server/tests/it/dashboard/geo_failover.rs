@@ -1,8 +1,8 @@
 //! Capacities, drains and global hosts, in Chromium.
 
-use crate::browser::Browser;
 use crate::harness::Federation;
 use crate::sample::SampleClusterset;
+use federation_testkit::browser::Browser;
 
 const SAMPLE: SampleClusterset = SampleClusterset {
     clusters: 4,

@@ -12,10 +12,10 @@ use federation_testkit::eventually;
 use serde_json::Value;
 use tokio::task::AbortHandle;
 
-use crate::browser::Browser;
 use crate::harness::{Federation, hello, instance};
 use crate::sample::SampleClusterset;
 use crate::streams::Publisher;
+use federation_testkit::browser::Browser;
 
 const SAMPLE: SampleClusterset = SampleClusterset {
     clusters: 6,

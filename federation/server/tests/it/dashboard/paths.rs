@@ -13,8 +13,8 @@ use federation_model::testing::{self, parse};
 use federation_model::{Command, FailoverInputs, Link, SessionNumber};
 use federation_testkit::eventually;
 
-use crate::browser::Browser;
 use crate::harness::Federation;
+use federation_testkit::browser::Browser;
 
 /// Registers the clusters, which also renews their leases. `east` reaches `west` only through
 /// `south`. `old` has an earlier release, and `shop` has no inbound address.

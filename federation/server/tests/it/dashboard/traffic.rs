@@ -1,8 +1,8 @@
 //! The pages with traffic of 200 services, in Chromium.
 
-use crate::browser::Browser;
 use crate::harness::Federation;
 use crate::sample::SampleClusterset;
+use federation_testkit::browser::Browser;
 
 const SAMPLE: SampleClusterset = SampleClusterset {
     clusters: 6,

@@ -47,6 +47,10 @@ fn call_stats() -> impl Strategy<Value = TrafficStats> {
                         [0; 2]
                     },
                     failed_attempts,
+                    trials: connections / 3,
+                    failed_trials: failed_connections / 3,
+                    open_ms: sent / 2,
+                    unresolved: failed_attempts / 2,
                     bytes_sent: sent,
                     bytes_received: received,
                     latencies: Latencies::from_buckets(buckets),
@@ -75,6 +79,9 @@ pub fn measurements() -> impl Strategy<Value = Measurements> {
             |(reachable, round_trip_micros, [probes, lost])| LinkSample {
                 reachable,
                 round_trip_micros,
+                min_micros: round_trip_micros.map(|[p50, ..]| p50),
+                age_ms: round_trip_micros.map(|[_, p90, _]| p90),
+                loss_percent: 5,
                 probes,
                 lost,
                 last_minute: LinkCounters {
@@ -189,6 +196,16 @@ fn diagnostics() -> Diagnostics {
         }],
         missing_namespaces: ["shop".parse().unwrap()].into(),
         target_ports: [("demo/a".parse().unwrap(), [mapping].into())].into(),
+        denials: [(
+            ("demo/a".parse().unwrap(), "east".parse().unwrap()),
+            "demo/deny".to_owned(),
+        )]
+        .into(),
+        export_notes: vec![federation_health::diagnostics::ExportNote {
+            service: "demo/a".parse().unwrap(),
+            text: "has no pod".to_owned(),
+            next_step: Some("add one".to_owned()),
+        }],
         ca_issuer: Some(CaIssuer {
             root: "O=lab".to_owned(),
             ..CaIssuer::default()

@@ -21,6 +21,8 @@ const HOST: &str = "echo.demo.svc.clusterset.local:8080";
 const DATA_TIMEOUT: Duration = Duration::from_secs(60);
 /// Labels whose names look like those of metrics.
 const LABELS: [&str; 2] = ["envoy_cluster_name", "envoy_response_code_class"];
+/// A healthy lab has no series of this metric.
+const SLOW_LINKS: &str = "isthmus_slow_link_round_trip_seconds";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn healthy_lab_fills_all_panels_and_fires_no_alert() -> anyhow::Result<()> {
@@ -133,7 +135,7 @@ async fn check_rules(prometheus: &Prometheus<'_>) -> anyhow::Result<()> {
                 .iter()
                 .any(|prefix| name.starts_with(prefix))
         })
-        .filter(|name| !LABELS.contains(name))
+        .filter(|name| !LABELS.contains(name) && *name != SLOW_LINKS)
         .collect();
 
     for name in metrics {

@@ -1,7 +1,6 @@
 //! The latency to the nearest cluster increases: requests move to the one that is nearer now, and
 //! none fails.
 
-use std::fs;
 use std::time::Duration;
 
 use multi_cluster_e2e_lab::client::journal::{RequestJournal, RequestJournalSpec};
@@ -9,7 +8,7 @@ use multi_cluster_e2e_lab::launch::add_exporter;
 use multi_cluster_e2e_lab::plan::LabSpec;
 use multi_cluster_e2e_lab::wan::{LinkChange, QualityChange};
 use multi_cluster_e2e_scenarios::failover::{
-    Proxy, SERVICE, request_spec, unanswered, wait_all_answered_by,
+    Proxy, SERVICE, request_spec, unanswered, wait_all_answered_by, wait_answered_by,
 };
 use multi_cluster_e2e_scenarios::start_lab;
 
@@ -25,15 +24,6 @@ async fn requests_move_to_the_cluster_with_lower_latency() -> anyhow::Result<()>
     )
     .await?;
     add_exporter(&lab, "south", SERVICE)?;
-    // Probe every second, to keep the test short.
-    let east = lab.cluster("east")?;
-    let config = lab.layout().cluster("east").join("gateway.toml");
-    let text = fs::read_to_string(&config)?;
-    fs::write(&config, format!("{text}\n[limits]\nprobe_seconds = 1\n"))?;
-    lab.stop(&east.gateway_name(), false).await?;
-    lab.start(&east.gateway_name()).await?;
-    lab.wait_ready(&east.gateway_name(), east.gateway_http)
-        .await?;
 
     // Each request needs a new connection, because existing ones stay with their cluster.
     let spec = RequestJournalSpec {
@@ -50,6 +40,7 @@ async fn requests_move_to_the_cluster_with_lower_latency() -> anyhow::Result<()>
             ..QualityChange::default()
         }),
     )?;
+    wait_answered_by(&lab, "south").await?;
     wait_all_answered_by(&journal, "south").await?;
     let records = journal.stop().await;
     assert!(

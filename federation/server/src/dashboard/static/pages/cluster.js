@@ -4,6 +4,7 @@ import { mayDrain } from "../api.js";
 import { clusterLoss, loadSummary } from "../capacity.js";
 import { h, page, servicePage } from "../dom.js";
 import { drainTable } from "../drains.js";
+import { openConnections, unavailable, unit } from "../figures.js";
 import { bytes, count, millis, names, number, percent, rate } from "../format.js";
 import { clusterState, drainLabel, emptyState, icon, readyBar, stateLabel } from "../icons.js";
 import { problemList } from "../problems.js";
@@ -146,6 +147,15 @@ const imports = ({ imported, unhealthy: rows }) =>
     }),
   );
 
+/** The rate of the rows is rounded to a whole number. */
+const perMinute = (row) => (row.per_minute > 0 ? [rate(row.per_minute), " ", h("small", null, unit({ ...row, requests_per_minute: Math.ceil(row.requests_per_minute) }))] : "–");
+
+function failedCalls({ unavailable: outage, failed, per_minute: all }) {
+  if (outage) return unavailable(outage.millis);
+  if (failed > 0) return h("span", { class: "problem" }, percent(failed));
+  return all > 0 ? "0 %" : "–";
+}
+
 /** Live calls, most frequent first. */
 export function calls(title, rows, none = "None within the last minute.") {
   const latency = (index) => (row) => (row.latency === null ? "–" : `${millis(row.latency[index])} ms`);
@@ -161,10 +171,12 @@ export function calls(title, rows, none = "None within the last minute.") {
           attributes: ({ from, service, to }) => ({ "data-key": `${from} ${service} ${to}` }),
           columns: [
             { title: "From", sort: ({ from }) => from, cell: ({ from }) => from },
+            { title: "Clients", kind: "secondary", sort: ({ workloads }) => workloads[0], cell: ({ workloads }) => (workloads.length > 0 ? names(workloads, 2) : "–") },
             { title: "Service", sort: ({ service }) => service, cell: ({ service }) => h("a", { href: servicePage(service) }, service) },
             { title: "Served by", kind: "secondary", sort: ({ to }) => to, cell: ({ to }) => to ?? "–" },
-            { title: "Per minute", kind: "number", sort: (row) => row.per_minute, cell: (row) => rate(row.per_minute) },
-            { title: "Failed", kind: "number", sort: ({ failed }) => failed, cell: ({ failed }) => (failed > 0 ? h("span", { class: "problem" }, percent(failed)) : "0 %") },
+            { title: "Per minute", kind: "number", sort: (row) => row.per_minute, cell: perMinute },
+            { title: "Open", kind: "number secondary", sort: (row) => row.open_connections, cell: openConnections },
+            { title: "Failed", kind: "number", sort: (row) => (row.unavailable ? Number.MAX_VALUE : row.failed), cell: failedCalls },
             { title: "p50", kind: "number secondary", sort: (row) => row.latency?.[0] ?? 0, cell: latency(0) },
             { title: "p95", kind: "number secondary", sort: (row) => row.latency?.[1] ?? 0, cell: latency(1) },
             { title: "p99", kind: "number secondary", sort: (row) => row.latency?.[2] ?? 0, cell: latency(2) },

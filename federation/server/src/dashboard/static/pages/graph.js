@@ -1,7 +1,7 @@
 // The service graph of all clusters: filters, the diagram, and its edges as a table.
 
 import { h, page } from "../dom.js";
-import { SECURITY, failures, figureColumns, latency, securityOf } from "../figures.js";
+import { SECURITY, failures, figureColumns, latency, securityOf, unavailableList } from "../figures.js";
 import { count, number, rate } from "../format.js";
 import { emptyState } from "../icons.js";
 import { table } from "../table.js";
@@ -36,6 +36,7 @@ export function view(data, params) {
     h("h1", null, "Graph"),
     h("p", { class: "lead" }, `Requests, or connections for TCP, with their failures and p95 latency. ${hint}`),
     toolbar(data, params, link),
+    unavailableList(data.unavailable),
     data.truncated && h("p", { class: "problem" }, "A cluster has more edges than the servers keep, so some traffic is missing."),
     nodes.has(params.node) && details(nodes.get(params.node)),
     data.edges.length === 0

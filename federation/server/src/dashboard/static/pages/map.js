@@ -39,11 +39,11 @@ function map({ clusters, between, flows: routes, chosen: selected }) {
   const dense = routes.length > MAX_LABELED_ROUTES;
   const most = Math.max(1, ...routes.map(({ calls }) => calls));
   const placeLabel = labelPlacer(regions, between === "regions");
-  const drawRoute = ({ from, to, services, micros, answers: reachable, calls, failed, path, bytes_per_second: throughput }) => {
+  const drawRoute = ({ from, to, services, micros, answers: reachable, is_slow: slow, calls, failed, path, bytes_per_second: throughput }) => {
     const relay = positions.has(relayOf(path)) && relayOf(path);
     const legs = (relay ? [[from, relay], [relay, to]] : [[from, to]]).map((ends) => route(...ends.map((id) => positions.get(id))));
     const line = legs.map((leg) => leg.line).join("");
-    const roundTrip = reachable && micros !== null && `${millis(micros)} ms`;
+    const roundTrip = reachable ? micros !== null && `${millis(micros)} ms${slow ? ", slow" : ""}` : "✕ cut";
     const caption = [calls > 0 && `${rate(calls)}/min`, roundTrip, relay && `${label(from)} → ${label(to)}`].filter(Boolean).join(" · ");
     const labelAt = !dense && caption && placeLabel(caption, legs[0].pointAt);
     const inbound = selected && from !== selected.id;
@@ -52,7 +52,7 @@ function map({ clusters, between, flows: routes, chosen: selected }) {
     const text = `${from || "no region"} to ${to || "no region"}: ${rate(calls)} requests or connections per minute${failures}; ${count(services, "planned service")}${path ? `; ${path}` : ""}${latency}${throughput === null ? "" : `; ${bytes(throughput)}/s`}`;
     return s(
       "g",
-      { class: `route${inbound ? " inbound" : ""}${reachable ? "" : " unreachable"}${calls > 0 ? "" : " planned"}${failed * 20 > calls ? " failing" : ""}`, "data-key": `${from} ${to}` },
+      { class: `route${inbound ? " inbound" : ""}${reachable ? "" : " unreachable"}${slow ? " slow" : ""}${calls > 0 ? "" : " planned"}${failed * 20 > calls ? " failing" : ""}`, "data-key": `${from} ${to}` },
       s("title", null, text),
       s("path", { class: "line", d: line, "stroke-width": (1 + ((dense ? 4 : 6) * Math.sqrt(calls)) / Math.sqrt(most)).toFixed(1), "marker-end": "url(#arrow)" }),
       calls > 0 && s("path", { class: "direction", d: line }),
@@ -109,7 +109,7 @@ function details({ chosen: cluster, clusters, flows: routes }) {
       h("h2", null, title),
       peerRoutes.length === 0
         ? h("p", { class: "none" }, "none")
-        : h("ol", { class: "peers" }, peerRoutes.map((flow) => h("li", { "data-key": peer(flow) }, h("a", { href: page("map", { cluster: peer(flow) }) }, peer(flow)), h("span", null, `${rate(flow.calls)}/min · `, count(flow.services, "service"), flow.path && ` · ${flow.path}`, flow.micros !== null && ` · ${millis(flow.micros)} ms`, flow.bytes_per_second !== null && ` · ${bytes(flow.bytes_per_second)}/s`)))),
+        : h("ol", { class: "peers" }, peerRoutes.map((flow) => h("li", { "data-key": peer(flow) }, h("a", { href: page("map", { cluster: peer(flow) }) }, peer(flow)), h("span", null, `${rate(flow.calls)}/min · `, count(flow.services, "service"), flow.path && ` · ${flow.path}`, flow.answers ? flow.micros !== null && ` · ${millis(flow.micros)} ms` : " · cut", flow.bytes_per_second !== null && ` · ${bytes(flow.bytes_per_second)}/s`)))),
     );
   const { traffic, connectivity } = clusters.find(({ id }) => id === cluster.id);
   const byCalls = (a, b) => b.calls - a.calls || b.services - a.services;
@@ -140,9 +140,9 @@ function details({ chosen: cluster, clusters, flows: routes }) {
 function table(routes, between) {
   const level = between === "regions" ? "region" : "cluster";
   const hasLinks = between === "clusters";
-  const linkCells = ({ path, micros, bytes_per_second: throughput }) => [
+  const linkCells = ({ path, micros, answers: reachable, bytes_per_second: throughput }) => [
     h("td", null, path ?? "direct"),
-    h("td", { class: "number" }, micros === null ? "–" : `${millis(micros)} ms`),
+    h("td", { class: "number" }, !reachable ? "cut" : micros === null ? "–" : `${millis(micros)} ms`),
     h("td", { class: "number" }, throughput === null ? "–" : `${bytes(throughput)}/s`),
   ];
   return h(

@@ -27,7 +27,7 @@ export function view(data) {
     stats(data),
     data.clusters.length === 0
       ? emptyState("No cluster has joined yet. Create a token for its agent:", "isthmus token create --cluster NAME")
-      : h("div", { class: "with-sidebar" }, h("div", { class: "stack" }, drains(data.drains), losses(data.losses), clusters(data.clusters)), latest(data.entries)),
+      : h("div", { class: "with-sidebar" }, h("div", { class: "stack" }, drains(data.drains), losses(data.losses), clusters(data.clusters, data.unavailable)), latest(data.entries)),
   ];
 }
 
@@ -49,13 +49,15 @@ function stats(data) {
     stat("Services", number(data.services), data.services > 0 && ([down, degraded].filter(Boolean).join(", ") || "all healthy"), page("services")),
     stat("Exports", number(data.exports), null, page("services")),
     stat("Traffic", `${rate(calls.per_minute)}/min`, calls.latency_micros && `p95 ${latency(calls, 1)}`, page("graph")),
-    stat("Failed", failures(calls), null, page("graph", { show: "failing" })),
+    stat("Failed", failedOrUnavailable(calls, data.unavailable), data.unavailable.length > 0 && "within the last minute", page("graph", { show: "failing" })),
     mtls > 0 && stat("Full mTLS", percent(Math.floor(1000 * (mtls / (mtls + gateway + plaintext)))), null, page("graph", { show: "plaintext" })),
     stat("Servers", `${reachable} of ${data.servers}`, leader, page("servers")),
   );
 }
 
-const clusters = (rows) =>
+const failedOrUnavailable = (calls, imports) => (imports.length > 0 ? h("span", { class: "failing" }, `${number(imports.length)} unavailable`) : failures(calls));
+
+const clusters = (rows, unavailable) =>
   h(
     "section",
     null,
@@ -71,7 +73,7 @@ const clusters = (rows) =>
         { title: "Endpoints", sort: ({ ready, total }) => (total > 0 ? ready / total : 1), cell: ({ ready, total }) => (total > 0 ? readyBar(ready, total) : "–") },
         { title: "Exports", kind: "secondary number", sort: ({ exports }) => exports, cell: ({ id, exports }) => h("a", { href: page("services", { cluster: id }) }, number(exports)) },
         { title: "Sent/min", kind: "number", sort: ({ calls }) => calls.per_minute, cell: ({ id, calls }) => h("a", { href: page("graph", { cluster: id }) }, rate(calls.per_minute)) },
-        { title: "Failed", kind: "number", sort: ({ calls }) => calls.failed_share, cell: ({ calls }) => failures(calls) },
+        { title: "Failed", kind: "number", sort: ({ calls }) => calls.failed_share, cell: ({ id, calls }) => failedOrUnavailable(calls, unavailable.filter(({ client }) => client === id)) },
         { title: "Gateways", kind: "secondary number", sort: (row) => row.running_gateways, cell: ({ running_gateways: running }) => (running === null ? "–" : h("span", { class: running === 0 && "failing" }, `${running} running`)) },
         { title: "Version", kind: "secondary", sort: ({ version }) => version, cell: ({ version }) => version ?? "–" },
       ],

@@ -1,27 +1,28 @@
 // One service: who can call it, live traffic, and the planned routing of each client cluster.
 
 import { capacity, loadSummary } from "../capacity.js";
-import { chart } from "../chart.js";
 import { h, page, servicePage } from "../dom.js";
 import { drains } from "../drains.js";
-import { bytes, count, millis, names, percent, rate } from "../format.js";
+import { count, millis, names, percent } from "../format.js";
 import { icon, readyBar, stateLabel } from "../icons.js";
 import { table } from "../table.js";
 import { time } from "../time.js";
 import { calls } from "./cluster.js";
+import { history } from "./service-history.js";
 
 export const refreshOn = "revision";
 export const request = (params, rest) => `services/${rest.map(encodeURIComponent).join("/")}${params.port ? `?port=${encodeURIComponent(params.port)}` : ""}`;
 export const command = (params, rest) => `isthmus explain ${rest.join("/")} --from CLUSTER`;
 
-/** Colors of the calling clusters in the chart. The others are added up. */
-const COLORS = ["--accent", "--warn", "--outline", "--bad", "--text"];
-
-export function view(data) {
+export function view(data, params) {
   const [namespace, name] = data.service.split("/");
+  const heading = [h("p", { class: "breadcrumb" }, h("a", { href: page("services") }, "Services")), h("h1", null, h("span", { class: "namespace" }, `${namespace}/`), name)];
+  if (data.is_removed) {
+    const notice = h("p", { class: "problem" }, icon("bad", "problem"), "No cluster exports this service any more, so ", h("code", null, data.host), " does not resolve.");
+    return [heading, notice, calls("Live traffic", data.calls), history(data, params), data.changes.length > 0 && changes(data.changes)];
+  }
   return [
-    h("p", { class: "breadcrumb" }, h("a", { href: page("services") }, "Services")),
-    h("h1", null, h("span", { class: "namespace" }, `${namespace}/`), name),
+    heading,
     h("p", { class: "lead" }, h("code", null, data.host), data.vip && [" at ", h("code", null, data.vip)], data.headless && " (headless: clients choose an endpoint)", " · ", h("a", { href: page("graph", { by: "service", node: `svc/${data.service}` }) }, "Graph")),
     data.conflicts.length > 0 && h("ol", { class: "problems" }, data.conflicts.map(conflict)),
     data.ignored.length > 0 && h("ol", { class: "problems" }, data.ignored.map((text) => h("li", { "data-key": text }, h("span", null, icon("weak", "does not apply as written"), text)))),
@@ -29,7 +30,7 @@ export function view(data) {
     drains(data.drains),
     data.capacity !== null && capacity(data),
     calls("Live traffic", data.calls),
-    history(data.history),
+    history(data, params),
     h("section", null, h("h2", null, "Planned routing"), ports(data), h("div", { class: "routings" }, data.ways.map(routing))),
     data.rules.length > 0 && h("section", null, h("h2", null, "HTTP routes"), data.rules.map(rules)),
     data.access.length > 0 && h("section", null, h("h2", null, "Authorization"), data.access.map(access)),
@@ -53,33 +54,6 @@ const callers = (states) =>
       ),
     ),
   );
-
-/** Calls per minute of each client cluster, and the latency of all of them. */
-function history(all) {
-  const times = [...new Set(all.flatMap(({ points }) => points.map(([at]) => at)))].sort((a, b) => a - b);
-  if (times.length < 2) return null;
-  const byCalls = all.map((one) => ({ ...one, total: one.points.reduce((sum, point) => sum + point[1], 0) })).sort((a, b) => b.total - a.total);
-  const shown = byCalls.slice(0, COLORS.length);
-  const pointsAt = shown.map(({ points }) => new Map(points.map((point) => [point[0], point])));
-  // A minute without calls has no point, and a pause of the measurements neither.
-  const series = shown.map(({ caller }, index) => ({ label: caller || "others", color: COLORS[index], fill: index === 0, values: times.map((at) => pointsAt[index].get(at)?.[1] ?? 0) }));
-  const slowest = (part) => times.map((at) => Math.max(...pointsAt.map((points) => points.get(at)?.[4]?.[part] ?? -1))).map((micros) => (micros < 0 ? null : micros));
-  const latency = ["p50", "p95", "p99"].map((label, part) => ({ label, color: COLORS[part], dashed: part === 2, values: slowest(part) }));
-  const failed = times.map((at) => Math.max(...pointsAt.map((points) => points.get(at)?.[2] ?? 0)));
-  const data = shown.reduce((sum, { points }) => sum + points.reduce((kilobytes, point) => kilobytes + point[3], 0), 0);
-  return h(
-    "section",
-    null,
-    h("h2", null, "Last 24 hours ", h("small", null, `${bytes(data * 1000)} transferred`)),
-    h(
-      "div",
-      { class: "columns" },
-      h("div", null, h("h3", null, "Requests or connections per minute, by client cluster"), chart({ key: "calls", label: "Requests or connections per minute within the last day", times, series, format: rate })),
-      h("div", null, h("h3", null, "Latency of the slowest client cluster"), chart({ key: "latency", label: "Latency within the last day", times, series: latency, format: (micros) => `${millis(micros)} ms` })),
-      Math.max(...failed) > 0 && h("div", null, h("h3", null, "Highest failure rate of a client cluster"), chart({ key: "failed", label: "Failure rate within the last day", times, series: [{ label: "failed", color: "--bad", fill: true, values: failed }], least: 10, format: (share) => percent(Math.round(share)) })),
-    ),
-  );
-}
 
 /** `loads`: the load after each loss, if the service has a capacity. It can cover other clusters than `routings`. */
 const failures = (routings, loads) =>

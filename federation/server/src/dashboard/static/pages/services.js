@@ -1,6 +1,7 @@
 // The list of services, worst first. The server searches and filters.
 
 import { h, page, servicePage } from "../dom.js";
+import { unavailable } from "../figures.js";
 import { count, number, percent, rate } from "../format.js";
 import { emptyState, icon } from "../icons.js";
 
@@ -66,10 +67,16 @@ function row(service) {
     h("td", null, service.exporters.map((one, index) => [index > 0 && ", ", exporter(one)]), others > 0 && ` and ${others} more`, service.disagree && h("em", { title: "The exports differ; the oldest takes precedence" }, "conflict")),
     h("td", { class: "number secondary" }, `${service.ready}/${service.total}`),
     h("td", { class: "number" }, service.calls > 0 ? rate(service.calls) : "–"),
-    h("td", { class: "number" }, service.failed > 0 ? h("span", { class: "problem" }, percent(service.failed)) : service.calls > 0 ? "0 %" : "–"),
+    h("td", { class: "number" }, failed(service)),
     h("td", { class: "secondary" }, service.ports),
     h("td", { class: "secondary" }, service.vip ?? "–"),
   );
+}
+
+function failed({ unavailable_millis: millis, failed: share, calls }) {
+  if (millis > 0) return unavailable(millis);
+  if (share > 0) return h("span", { class: "problem" }, percent(share));
+  return calls > 0 ? "0 %" : "–";
 }
 
 function pager({ first, rows, found, more, page: current }, params) {

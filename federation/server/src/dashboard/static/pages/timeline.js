@@ -1,25 +1,22 @@
 // Everything that happened: incidents of all kinds, and the actions of operators.
 
-import { h, page } from "../dom.js";
-import { count } from "../format.js";
+import { h, page, servicePage } from "../dom.js";
+import { count, names } from "../format.js";
 import { emptyState, entryIcon } from "../icons.js";
+import { periodFlags, periodForm, periodOf, periodQuery } from "../period.js";
 import { bothTimes, clock, day, duration, now } from "../time.js";
 
+/** Saved links can have `from` and `to`. */
+const withPeriod = ({ from, to, ...params }) => (from ? { since: from, until: to, ...params } : params);
+const period = (params) => periodOf(withPeriod(params), "hour");
+
 export const refreshOn = "revision";
-export const request = ({ window = "", show = "", q = "", from = "", to = "" }) => `timeline?${new URLSearchParams({ window, show, q, ...range(from, to) })}`;
+export const request = (params) => `timeline?${new URLSearchParams({ show: params.show ?? "", q: params.q ?? "", ...periodQuery(period(params)) })}`;
+export const command = (params) => `isthmus incidents ${periodFlags(period(params))}`;
 
-/** The period that the fields `from` and `to` select, in milliseconds. A missing or invalid end means now. */
-function range(from, to) {
-  const [start, end] = [Date.parse(from), Date.parse(to)];
-  return Number.isNaN(start) ? {} : { from: start, to: Number.isNaN(end) ? Math.round(now()) : end };
-}
-export const command = () => "isthmus audit --follow";
+/** A shorter time without this server is not mentioned, in milliseconds. */
+const MIN_UNRECORDED = 60_000;
 
-const WINDOWS = [
-  ["", "Last hour"],
-  ["day", "Last day"],
-  ["week", "Last week"],
-];
 const KINDS = [
   ["quorum", "Quorum"],
   ["server", "Servers"],
@@ -31,24 +28,17 @@ const KINDS = [
   ["operator", "Operators"],
 ];
 
-export function view(data, params) {
-  const { window = "", show = "", q = "", from, to } = params;
-  const tab = (name, current, text, changes) => h("a", { href: page("timeline", { window, show, q, from, to, ...changes }), "aria-current": current && "true", "data-key": name }, text);
+export function view(data, query) {
+  const params = withPeriod(query);
+  const { show = "", q = "" } = params;
+  const tab = (name, current, text, changes) => h("a", { href: page("timeline", { ...params, ...changes }), "aria-current": current && "true", "data-key": name }, text);
+  const search = h("input", { type: "search", name: "q", value: q, maxlength: 100, placeholder: "Text  ( / )", "aria-label": "Search the events", autocomplete: "off" });
   return [
     h("h1", null, "Timeline"),
-    h(
-      "form",
-      { class: "toolbar", "data-search": "timeline", role: "search" },
-      h("div", { class: "tabs", role: "group", "aria-label": "Period" }, WINDOWS.map(([name, text]) => tab(text, !from && name === window, text, { window: name, from: "", to: "" }))),
-      h("label", null, "from", h("input", { type: "datetime-local", name: "from", value: from ?? "" })),
-      h("label", null, "to", h("input", { type: "datetime-local", name: "to", value: to ?? "" })),
-      h("input", { type: "search", name: "q", value: q, maxlength: 100, placeholder: "Text  ( / )", "aria-label": "Search the events", autocomplete: "off" }),
-      h("input", { type: "hidden", name: "window", value: window }),
-      h("input", { type: "hidden", name: "show", value: show }),
-      h("output", null, count(data.found, "event")),
-    ),
+    periodForm("timeline", params, "hour", search, h("output", null, count(data.found, "event"))),
     h("div", { class: "tabs", role: "group", "aria-label": "Kind" }, tab("all", show === "", "All", { show: "" }), KINDS.map(([kind, text]) => tab(kind, show === kind, text, { show: kind }))),
-    data.entries.length === 0 ? emptyState("Nothing happened in this period. To simulate an outage:", "isthmus failover simulate 'down(CLUSTER)'") : [lanes(data), list(data.entries)],
+    data.unrecorded_millis >= MIN_UNRECORDED && h("p", { class: "none" }, `This server did not run for ${duration(data.unrecorded_millis)} of this period, and knows no incidents of that time.`),
+    data.entries.length === 0 ? emptyState("Nothing was recorded in this period. To simulate an outage:", "isthmus failover simulate 'down(CLUSTER)'") : [lanes(data), list(data.entries)],
   ];
 }
 
@@ -78,9 +68,21 @@ function list(entries) {
       "tr",
       { "data-key": `${entry.from} ${entry.text}`, class: entry.severity },
       h("td", { class: "nowrap" }, bothTimes(entry.from)),
-      h("td", null, entryIcon(entry), entry.text),
+      h("td", null, entryIcon(entry), entry.text, entry.details && details(entry.details)),
       h("td", { class: "nowrap" }, lasted(entry)),
     );
   const headings = ["Start", "What", "Lasted"].map((text) => h("th", { scope: "col" }, text));
   return h("table", { class: "list timeline" }, h("thead", null, h("tr", null, headings)), h("tbody", null, entries.map(row)));
+}
+
+/** The clients that an incident hit, and the changes around it. */
+function details({ impacts, has_more_impacts: hasMore, changes, page: charts }) {
+  const impact = ({ service, client, workloads, served_by: servedBy, unavailable_millis: unavailable }) => {
+    const effects = [unavailable > 0 && `unavailable for ${duration(unavailable)}`, servedBy.length > 0 && `served by ${names(servedBy)}`].filter(Boolean);
+    const clients = workloads.length > 0 ? `${names(workloads)} in ${client}` : client;
+    return h("li", null, h("a", { href: servicePage(service) }, service), ` for ${clients}${effects.length > 0 ? `: ${effects.join(", ")}` : ""}`);
+  };
+  const change = ({ at, actor, action, subject }) => h("li", null, `${new Date(at).toLocaleTimeString()} ${actor}: ${action.replaceAll("_", " ")} ${subject}`);
+  const link = !charts.startsWith("timeline") && h("li", null, h("a", { href: `/dashboard/${charts}`, "data-row": true }, "Charts of that time"));
+  return h("ul", { class: "incident" }, impacts.map(impact), hasMore && h("li", null, "and more services"), changes.map(change), link);
 }

@@ -4,6 +4,7 @@ use federation_health::{Cause, FailureKind};
 use serde::Serialize;
 
 use super::{Event, EventKind};
+use crate::history::incident_details::{DetailSources, TimedImpact};
 use crate::history::incidents::Incident;
 
 /// What an entry is about. The serialized names are part of the API.
@@ -30,6 +31,54 @@ pub(crate) struct Entry {
     pub(super) from: u64,
     /// Absent while it lasts. Equal to `from` for single events.
     pub(super) to: Option<u64>,
+    #[serde(skip)]
+    incident: Option<Incident>,
+    /// Of an incident on the timeline.
+    details: Option<Details>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+struct Details {
+    /// The problem's code.
+    problem: String,
+    impacts: Vec<TimedImpact>,
+    has_more_impacts: bool,
+    /// The changes around it, the oldest first.
+    changes: Vec<Change>,
+    /// The page with the charts of that time.
+    page: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+struct Change {
+    at: u64,
+    actor: String,
+    action: &'static str,
+    subject: String,
+}
+
+impl Entry {
+    pub(super) fn add_details(&mut self, sources: &DetailSources<'_>) {
+        let Some(incident) = self.incident.take() else {
+            return;
+        };
+
+        let details = sources.details(&incident);
+        let changes = details.changes.iter().map(|record| Change {
+            at: record.at.0,
+            actor: record.actor.name(),
+            action: record.change.action(),
+            subject: record.change.subject(),
+        });
+
+        self.details = Some(Details {
+            problem: incident.problem,
+            has_more_impacts: incident.impacts.has_more,
+            changes: changes.collect(),
+            impacts: details.impacts,
+            page: details.page,
+        });
+    }
 }
 
 impl EntryKind {
@@ -72,6 +121,7 @@ impl EntryKind {
             | "configuration_rejected" => Self::Cluster,
             "certificate_ending" | "shared_ca" | "rotation_stalled" | "token_needed"
             | "clock_differs" => Self::Certificate,
+            "link_slow" | "link_lossy" => Self::Link,
             _ if FailureKind::from_code(code).is_some() => Self::Cluster,
             _ => match Cause::from_code(code) {
                 Cause::NoGateway => Self::Gateway,
@@ -110,6 +160,8 @@ impl From<&Incident> for Entry {
             text: incident.text.clone(),
             from: incident.from,
             to: incident.to,
+            incident: Some(incident.clone()),
+            details: None,
         }
     }
 }
@@ -128,6 +180,8 @@ impl From<&Event> for Entry {
             text: event.text.clone(),
             from: event.at,
             to: Some(event.at),
+            incident: None,
+            details: None,
         }
     }
 }

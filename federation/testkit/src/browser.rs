@@ -8,10 +8,13 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use federation_testkit::eventually;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
+
+use crate::eventually;
 
 /// Timeout; only a failing test reaches it.
 const LONG: Duration = Duration::from_secs(60);
@@ -19,7 +22,8 @@ const LONG: Duration = Duration::from_secs(60);
 /// Chromium reads from file descriptor 3 and writes to 4.
 const PIPE_SCRIPT: &str = r#"exec "$0" "$@" 3<&0 4>&1 0</dev/null 1>&2"#;
 
-pub(crate) struct Browser {
+#[derive(Debug)]
+pub struct Browser {
     to: ChildStdin,
     from: BufReader<ChildStdout>,
     session: Option<String>,
@@ -51,9 +55,9 @@ fn find_chromium() -> Option<PathBuf> {
 
 impl Browser {
     /// Starts a browser. Without Chromium, skips the test and returns `None`.
-    pub(crate) async fn start() -> anyhow::Result<Option<Self>> {
+    pub async fn start() -> anyhow::Result<Option<Self>> {
         let Some(program) = find_chromium() else {
-            federation_testkit::skip("it needs Chromium: run `make chromium`");
+            crate::skip("it needs Chromium: run `make chromium`");
             return Ok(None);
         };
 
@@ -112,7 +116,7 @@ impl Browser {
     }
 
     /// Sends a command and waits for its response. Errors in between are recorded.
-    pub(crate) async fn call(&mut self, method: &str, params: Value) -> anyhow::Result<Value> {
+    pub async fn call(&mut self, method: &str, params: Value) -> anyhow::Result<Value> {
         self.last += 1;
         let mut message = json!({ "id": self.last, "method": method, "params": params });
         if let Some(session) = &self.session {
@@ -144,7 +148,7 @@ impl Browser {
     }
 
     /// Runs a script in the page and returns its result.
-    pub(crate) async fn evaluate(&mut self, script: &str) -> anyhow::Result<Value> {
+    pub async fn evaluate(&mut self, script: &str) -> anyhow::Result<Value> {
         let params = json!({ "expression": script, "returnByValue": true, "awaitPromise": true });
         let mut result = self.call("Runtime.evaluate", params).await?;
         ensure!(
@@ -156,14 +160,14 @@ impl Browser {
     }
 
     /// Opens a URL and waits until the page shows all of `texts`.
-    pub(crate) async fn open(&mut self, address: &str, texts: &[&str]) -> anyhow::Result<String> {
+    pub async fn open(&mut self, address: &str, texts: &[&str]) -> anyhow::Result<String> {
         self.call("Page.navigate", json!({ "url": address }))
             .await?;
         self.wait_for_texts(texts).await
     }
 
     /// Waits until the page shows all of `texts`, and returns its whole text.
-    pub(crate) async fn wait_for_texts(&mut self, texts: &[&str]) -> anyhow::Result<String> {
+    pub async fn wait_for_texts(&mut self, texts: &[&str]) -> anyhow::Result<String> {
         let mut text_shown = String::new();
         let all = eventually(LONG, async || {
             // Between two pages there is no document.
@@ -182,8 +186,23 @@ impl Browser {
         Ok(text_shown)
     }
 
+    /// Saves the whole page as `NAME.png` in the directory `ISTHMUS_SCREENSHOTS`, if that is set.
+    pub async fn save_screenshot(&mut self, name: &str) -> anyhow::Result<()> {
+        let Some(directory) = std::env::var_os("ISTHMUS_SCREENSHOTS") else {
+            return Ok(());
+        };
+
+        let params = json!({ "captureBeyondViewport": true });
+        let result = self.call("Page.captureScreenshot", params).await?;
+        let image = BASE64_STANDARD.decode(result["data"].as_str().context("no image")?)?;
+        Ok(std::fs::write(
+            PathBuf::from(directory).join(format!("{name}.png")),
+            image,
+        )?)
+    }
+
     /// Presses one key.
-    pub(crate) async fn press(&mut self, key: &str) -> anyhow::Result<()> {
+    pub async fn press(&mut self, key: &str) -> anyhow::Result<()> {
         for kind in ["keyDown", "keyUp"] {
             let text = if kind == "keyDown" && key.len() == 1 {
                 key
@@ -198,7 +217,7 @@ impl Browser {
     }
 
     /// Sets the size of the window and the color scheme.
-    pub(crate) async fn set_screen(
+    pub async fn set_screen(
         &mut self,
         width: u32,
         height: u32,
@@ -214,7 +233,7 @@ impl Browser {
 
     /// Returns script errors, console warnings and violations of the Content-Security-Policy since
     /// the last call.
-    pub(crate) fn take_errors(&mut self) -> Vec<String> {
+    pub fn take_errors(&mut self) -> Vec<String> {
         std::mem::take(&mut self.errors)
     }
 }
