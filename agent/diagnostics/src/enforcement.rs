@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 
 use agent_ambient::{Federation, Hop, Member};
-use agent_data_plane::{Admission, ServicePortId};
+use agent_data_plane::{Admission, Denial, ServicePortId};
 use agent_ir::{Ir, Workload};
 use agent_policy::{
     Call, Connection, Decision, Decrypted, Domain, Sent, TcpPort, TlsHost, Verdict,
@@ -75,10 +75,13 @@ pub(super) fn decide(
         }),
     };
     if let Err(denial) = at_gateway {
-        return (
-            decision(Verdict::Denied, &denial.to_string()),
-            Some("gateway"),
-        );
+        let mut reason = denial.to_string();
+        if let (Denial::GatewayPolicy, Some(client), Some(export)) = (denial, remote, export)
+            && let Some(policies) = export.clients.denying_policies(client, own)
+        {
+            reason = format!("{reason}: {policies}");
+        }
+        return (decision(Verdict::Denied, &reason), Some("gateway"));
     }
 
     let Some(pod) = ir.workloads.peer(endpoint.ip()) else {

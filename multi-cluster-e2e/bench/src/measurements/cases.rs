@@ -156,7 +156,11 @@ async fn after_repair(
 async fn noise(clusterset: &Clusterset, time: Duration) -> anyhow::Result<Vec<BenchResult>> {
     static IS_BUSY: AtomicBool = AtomicBool::new(true);
     for _ in 0..2 * std::thread::available_parallelism()?.get() {
-        std::thread::spawn(|| while IS_BUSY.load(Ordering::Relaxed) {});
+        std::thread::spawn(|| {
+            while IS_BUSY.load(Ordering::Relaxed) {
+                std::hint::spin_loop();
+            }
+        });
     }
 
     let start = SystemTime::now();

@@ -67,7 +67,7 @@ function options(element, series, format, least) {
     fill: fill && color(name).replace(/^rgb\((.*)\)$/, "rgba($1, 0.14)"),
     width: 1.6,
     dash: dashed ? [4, 4] : undefined,
-    paths: element.chart.stepped ? uPlot.paths.stepped({ align: 1 }) : undefined,
+    paths: element.chart.stepped ? uPlot.paths.stepped({ align: 1, alignGaps: 1 }) : undefined,
     points: element.chart.stepped ? { show: false } : { size: 4 },
     value: (_plot, value) => (value === null || value === undefined ? "–" : format(value)),
   });

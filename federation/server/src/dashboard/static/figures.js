@@ -27,7 +27,7 @@ export function unit({ per_minute: all, requests_per_minute: requests }) {
 export const openConnections = ({ open_connections: open }) => (open > 0 ? rate(open) : "–");
 
 /** Replaces the share of failures, because no proxy counts the calls during an outage. */
-export const unavailable = (millis) => h("span", { class: "failing", title: "Within the last minute" }, `unavailable ${duration(Math.max(1_000, millis))}`);
+export const unavailable = (millis) => h("span", { class: "failing outage", title: "Within the last minute" }, `unavailable ${duration(Math.max(1_000, millis))}`);
 
 /** Number of listed outages. */
 const MAX_UNAVAILABLE = 5;

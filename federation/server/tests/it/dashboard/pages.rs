@@ -23,7 +23,8 @@ const SAMPLE: SampleClusterset = SampleClusterset {
 };
 
 /// Every page, and texts that it must show.
-const PAGES: [(&str, &[&str]); 13] = [
+const PAGES: [(&str, &[&str]); 14] = [
+    ("transfers", &["No traffic between clusters was recorded"]),
     (
         "",
         &[

@@ -23,7 +23,7 @@ export function view(data, params) {
   const measured = data.rows.some((row) => row.some(Boolean));
   return [
     h("h1", null, "Latency"),
-    h("p", { class: "lead" }, "From each row to each column. Network: the median of the latest round trips between the gateways. Beside it: the median time until the response within the last minute, rounded by up to 6 %. Select a pair to see its history."),
+    h("p", { class: "lead" }, "From each row to each column. Network: the median round trip between the gateways, as last measured. Beside it: the median time until the response within the last minute, rounded by up to 6 %. Select a pair to see its history."),
     data.clusters.length < 2
       ? emptyState("Latency is measured once two clusters have joined:", "isthmus token create --cluster NAME")
       : [verdicts(data), measured ? [matrix(data, params), legend()] : emptyState("No measurements yet. Gateways report within a minute of their start."), data.pair && pair(data, params)],

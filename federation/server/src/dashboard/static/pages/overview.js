@@ -55,7 +55,7 @@ function stats(data) {
   );
 }
 
-const failedOrUnavailable = (calls, imports) => (imports.length > 0 ? h("span", { class: "failing" }, `${number(imports.length)} unavailable`) : failures(calls));
+const failedOrUnavailable = (calls, imports) => (imports.length > 0 ? h("span", { class: "failing", title: "Imports that were unavailable within the last minute" }, `${number(imports.length)} down`) : failures(calls));
 
 const clusters = (rows, unavailable) =>
   h(

@@ -72,6 +72,7 @@ function callsAt({ caller, points, reported }, outages, at) {
 const outageTable = (outages) =>
   table({
     name: "outages",
+    kind: "outages",
     rows: outages.slice(0, MAX_LISTED),
     attributes: ({ client, from }) => ({ "data-key": `${client} ${from}` }),
     columns: [

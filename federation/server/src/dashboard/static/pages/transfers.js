@@ -36,6 +36,7 @@ function transferTable(rows) {
   const amount = (title, value, format, kind = "number secondary") => ({ title, kind, sort: value, cell: (row) => h("data", { value: value(row) }, format(value(row))) });
   return table({
     name: "transfers",
+    kind: "transfers",
     rows,
     attributes: (row) => ({ "data-key": `${row.service} ${row.client_cluster} ${row.server_cluster}` }),
     columns: [

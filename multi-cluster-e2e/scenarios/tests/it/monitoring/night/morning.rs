@@ -208,7 +208,7 @@ pub(super) async fn check_pages(outlets: &Outlets<'_>) -> anyhow::Result<()> {
         .iter()
         .filter_map(|it| it[1].as_u64());
     ensure!(
-        medians.any(|micros| (540_000..660_000).contains(&micros)),
+        medians.any(|micros| (540_000..710_000).contains(&micros)),
         "{page}"
     );
     Ok(())

@@ -94,6 +94,10 @@ impl<'a> Outlets<'a> {
 
             let overflow = browser.evaluate(OVERFLOWING_TEXTS).await?;
             ensure!(overflow == "", "{path} on a {screen}: {overflow}");
+            let needed = browser
+                .evaluate("document.documentElement.scrollWidth")
+                .await?;
+            ensure!(needed == width, "{path} on a {screen} is {needed} px wide");
         }
 
         let errors = browser.take_errors();
