@@ -9,7 +9,7 @@ use federation_model::{ClusterId, UnixMillis};
 use super::LiveMeasurements;
 use super::report::HealthReport;
 use crate::history::impacts::ImpactSources;
-use crate::history::outages::Unavailable;
+use crate::history::outages::{Unavailable, start_of_cause};
 
 pub(super) fn record(
     report: &HealthReport,
@@ -31,7 +31,8 @@ pub(super) fn record(
 
     let unavailable = down.into_iter().filter_map(|(import, health)| {
         let cause = health.cause?;
-        let since = last_contact(live, &import.client, health, now).or(health.since);
+        let since =
+            last_contact(live, &import.client, health, now).or(start_of_cause(cause, health.since));
         Some((import, Unavailable { cause, since }))
     });
     let unavailable = unavailable.collect();
@@ -44,6 +45,7 @@ pub(super) fn record(
         calls: &report.calls,
         signals,
         usage: &history.usage(),
+        outages: &history.outages(),
         rates: &history.rates(),
         now,
     };

@@ -8,6 +8,8 @@ use federation_model::{ClusterId, UnixMillis};
 use serde::{Deserialize, Serialize};
 
 use super::MINUTE_MILLIS;
+use super::incidents::Incident;
+use super::outages::{MAX_DETECTION_MILLIS, Outages};
 use super::rates::RateWindows;
 use super::usage::{ClientImport, ImportUse, Usage};
 
@@ -43,6 +45,7 @@ pub(crate) struct ImpactSources<'a> {
     pub(crate) calls: &'a ClustersetCalls,
     pub(crate) signals: &'a BTreeMap<ClusterId, ClusterSignals>,
     pub(crate) usage: &'a Usage,
+    pub(crate) outages: &'a Outages,
     pub(crate) rates: &'a RateWindows,
     pub(crate) now: UnixMillis,
 }
@@ -61,6 +64,17 @@ impl ImpactSources<'_> {
                 self.complete(impact, used, start);
             }
         }
+    }
+
+    /// An incident begins with the outages that it causes, which can be seconds before its detection.
+    pub(super) fn start_of(&self, incident: &Incident) -> u64 {
+        let impacts = incident.impacts.listed.iter();
+        let outages = impacts.filter_map(|impact| self.outages.ongoing(&impact.import));
+
+        outages
+            .filter(|outage| outage.cause == incident.problem)
+            .filter(|outage| UnixMillis(incident.from).since(outage.from) <= MAX_DETECTION_MILLIS)
+            .fold(incident.from, |start, outage| start.min(outage.from.0))
     }
 
     fn hits(

@@ -7,7 +7,7 @@ use federation_model::UnixMillis;
 use serde::{Deserialize, Serialize};
 
 use super::impacts::{ImpactSources, Impacts};
-use super::outages::MAX_DETECTION_MILLIS;
+use super::outages::{MAX_DETECTION_MILLIS, start_of_cause};
 
 /// Maximum number of incidents. The oldest ones are dropped.
 const MAX_INCIDENTS: usize = 2_000;
@@ -132,7 +132,7 @@ impl Incidents {
             let from = start_of(problem, now).0;
             let problem = code.to_owned();
 
-            let mut incident = Incident {
+            self.all.push_back(Incident {
                 problem,
                 subject,
                 critical,
@@ -141,37 +141,33 @@ impl Incidents {
                 from,
                 to: None,
                 impacts: Impacts::default(),
-            };
-            self.absorb_symptoms(&mut incident, now);
-            self.all.push_back(incident);
+            });
 
             self.changed = true;
             if self.all.len() > MAX_INCIDENTS {
                 self.all.pop_front();
             }
         }
+
+        self.absorb_symptoms(now);
     }
 
     /// Failed connections are seen seconds before their cause. They are no incident of their own.
-    fn absorb_symptoms(&mut self, incident: &mut Incident, now: UnixMillis) {
-        if !EXPLAINING_CAUSES.contains(&Cause::from_code(&incident.problem)) {
-            return;
-        }
+    fn absorb_symptoms(&mut self, now: UnixMillis) {
+        let is_recent_symptom = |incident: &Incident| {
+            incident.to.is_some()
+                && now.since(UnixMillis(incident.from)) <= MAX_DETECTION_MILLIS
+                && SYMPTOMS.contains(&Cause::from_code(&incident.problem))
+        };
+        let symptoms = self.all.iter().filter(|it| is_recent_symptom(it));
 
-        self.all.retain(|earlier| {
-            let is_symptom = SYMPTOMS.contains(&Cause::from_code(&earlier.problem))
-                && earlier.to.is_some()
-                && now.since(UnixMillis(earlier.from)) <= MAX_DETECTION_MILLIS
-                && earlier
-                    .clusters
-                    .iter()
-                    .all(|it| incident.clusters.contains(it));
-
-            if is_symptom {
-                incident.from = incident.from.min(earlier.from);
+        for symptom in Vec::from_iter(symptoms.cloned()) {
+            if let Some(cause) = self.all.iter_mut().find(|it| it.explains(&symptom)) {
+                cause.from = cause.from.min(symptom.from);
+                self.all.retain(|incident| *incident != symptom);
+                self.changed = true;
             }
-            !is_symptom
-        });
+        }
     }
 
     /// Records what the present problems hit. They must be those of the last update.
@@ -188,9 +184,10 @@ impl Incidents {
                 continue;
             };
 
-            let before = incident.impacts.clone();
+            let before = incident.clone();
             sources.add_to(&mut incident.impacts, problem, UnixMillis(incident.from));
-            self.changed |= incident.impacts != before;
+            incident.from = sources.start_of(incident);
+            self.changed |= *incident != before;
         }
     }
 
@@ -209,7 +206,7 @@ fn start_of(problem: &Problem, now: UnixMillis) -> UnixMillis {
     match problem {
         Problem::LinkSlow(link) => link.since.min(now),
         Problem::Calls(calls) if now.since(calls.since) <= MAX_DETECTION_MILLIS => {
-            calls.since.min(now)
+            start_of_cause(calls.cause, Some(calls.since.min(now))).unwrap_or(now)
         }
         _ => now,
     }
@@ -219,6 +216,13 @@ impl Incident {
     /// Whether any part of it lies between two times.
     pub(crate) fn overlaps(&self, since: u64, until: u64) -> bool {
         self.from <= until && self.to.is_none_or(|end| end >= since)
+    }
+
+    fn explains(&self, symptom: &Self) -> bool {
+        self.to.is_none()
+            && self.from.abs_diff(symptom.from) <= MAX_DETECTION_MILLIS
+            && EXPLAINING_CAUSES.contains(&Cause::from_code(&self.problem))
+            && symptom.clusters.iter().all(|it| self.clusters.contains(it))
     }
 
     fn is(&self, problem: &str, subject: &str) -> bool {

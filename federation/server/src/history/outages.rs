@@ -60,6 +60,15 @@ pub(crate) struct Outages {
     has_changed: bool,
 }
 
+/// The start of a cause according to the health, if it is reliable. Failed connections are reported
+/// at once, and their time can be that of an earlier failure, with successes in between.
+pub(crate) fn start_of_cause(cause: Cause, since: Option<UnixMillis>) -> Option<UnixMillis> {
+    match cause {
+        Cause::ConnectionsFail | Cause::PolicyDenied => None,
+        _ => since,
+    }
+}
+
 impl Outage {
     /// The part of it between two times.
     pub(crate) fn millis_between(&self, since: UnixMillis, until: UnixMillis) -> u64 {
@@ -116,6 +125,10 @@ impl Outages {
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Outage> {
         let open = self.interrupted.values().chain(self.ongoing.values());
         self.ended.iter().chain(open)
+    }
+
+    pub(super) fn ongoing(&self, import: &ClientImport) -> Option<&Outage> {
+        self.ongoing.get(import)
     }
 
     /// The imports that were unavailable within the last minute.

@@ -24,6 +24,8 @@ pub struct Call {
     pub started: SystemTime,
     /// `None` if it failed.
     pub served_by: Option<String>,
+    /// Such a call can have reached a server.
+    pub has_timed_out: bool,
     /// Of a successful call, in both directions.
     pub bytes: u64,
 }
@@ -93,6 +95,12 @@ pub fn unavailable_time(calls: &[Call]) -> Duration {
         .sum()
 }
 
+/// The longest time in which all calls have failed.
+pub fn longest_outage(calls: &[Call]) -> Duration {
+    let runs = calls.split_inclusive(|call| call.served_by.is_some());
+    runs.map(unavailable_time).max().unwrap_or_default()
+}
+
 fn sorted_since(calls: &Mutex<Vec<Call>>, since: SystemTime) -> Vec<Call> {
     let mut calls = calls.lock().unwrap_or_else(PoisonError::into_inner).clone();
     calls.retain(|call| call.started >= since);
@@ -115,13 +123,19 @@ async fn record(target: Arc<Target>, calls: Arc<Mutex<Vec<Call>>>) {
     let mut call = Call {
         started: SystemTime::now(),
         served_by: None,
+        has_timed_out: false,
         bytes: 0,
     };
 
-    if let Ok(Ok((cluster, bytes))) = tokio::time::timeout(CALL_TIMEOUT, send(&target)).await {
-        call.served_by = Some(cluster);
-        call.bytes = bytes;
+    match tokio::time::timeout(CALL_TIMEOUT, send(&target)).await {
+        Ok(Ok((cluster, bytes))) => {
+            call.served_by = Some(cluster);
+            call.bytes = bytes;
+        }
+        Ok(Err(_)) => {}
+        Err(_) => call.has_timed_out = true,
     }
+
     calls
         .lock()
         .unwrap_or_else(PoisonError::into_inner)

@@ -29,8 +29,10 @@ struct Incident {
     end: SystemTime,
     /// A service that it hit.
     service: &'static str,
-    /// As the client of that service saw it. `None` if single calls fail.
-    unavailable: Option<Duration>,
+    /// The longest outage that the client of that service saw. `None` if single calls fail.
+    outage: Option<Duration>,
+    /// All its failed calls. On a busy machine, some time out without an outage.
+    failed: Duration,
 }
 
 /// The clients in `east`.
@@ -79,7 +81,7 @@ async fn all_outlets_agree_with_a_scripted_night() -> anyhow::Result<()> {
 
     let web = clients.web.stop().await?;
     let shop = clients.shop.stop().await?;
-    morning::check_metrics(&outlets, &night).await?;
+    morning::check_metrics(&outlets, &night, &web).await?;
     morning::check_transfers(&outlets, &web, &shop).await?;
 
     let echo = Caller::start(&lab, "east", "echo");

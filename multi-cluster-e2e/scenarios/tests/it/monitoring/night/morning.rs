@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, ensure};
-use multi_cluster_e2e_lab::client::caller::Call;
+use multi_cluster_e2e_lab::client::caller::{Call, unavailable_time};
 use serde_json::Value;
 
 use super::Incident;
@@ -13,16 +13,21 @@ use crate::monitoring::files::{array, text};
 /// For the length of an outage. Other tests share the CPU, so this is twice the guarantee.
 const TOLERANCE: Duration = Duration::from_secs(10);
 
-pub(super) async fn check_metrics(outlets: &Outlets<'_>, night: &[Incident]) -> anyhow::Result<()> {
+pub(super) async fn check_metrics(
+    outlets: &Outlets<'_>,
+    night: &[Incident],
+    web: &[Call],
+) -> anyhow::Result<()> {
     let labels = [
         ("/metric/client_cluster", "east"),
         ("/metric/import", "demo/web"),
     ];
     let shown = outlets.panel("services: Unavailable time", &labels).await?;
 
-    let seen: Duration = night.iter().filter_map(|it| it.unavailable).sum();
+    let seen: Duration = night.iter().filter_map(|it| it.outage).sum();
     println!("unavailable: {shown:.1} s in Grafana, {seen:.1?} for the client");
-    ensure!(Duration::from_secs_f64(shown).abs_diff(seen) <= 2 * TOLERANCE);
+    let shown = Duration::from_secs_f64(shown);
+    ensure!(shown + 2 * TOLERANCE >= seen && shown <= unavailable_time(web) + 2 * TOLERANCE);
 
     let fired = outlets.query(
         "last_over_time(ALERTS[1h])",
@@ -57,7 +62,7 @@ pub(super) async fn check_transfers(
     .await
 }
 
-/// A call that has failed after its connection was established can be counted or not.
+/// A call that has timed out can be counted or not.
 fn compare_transfer(row: &Value, calls: &[Call]) -> anyhow::Result<()> {
     let served = calls
         .iter()
@@ -66,13 +71,15 @@ fn compare_transfer(row: &Value, calls: &[Call]) -> anyhow::Result<()> {
     let bytes = served.map(|call| call.bytes).sum::<u64>() as f64;
 
     let number = |name: &str| row[name].as_f64().unwrap_or(0.0);
-    let errors = [
-        number("connections") / connections - 1.0,
-        (number("sent_bytes") + number("received_bytes")) / bytes - 1.0,
+    let ratios = [
+        number("connections") / connections,
+        (number("sent_bytes") + number("received_bytes")) / bytes,
     ];
 
+    let timed_out = calls.iter().filter(|call| call.has_timed_out).count() as f64;
+    let expected = 0.98..=1.02 + timed_out / connections;
     let summary = format!("{row}: the client had {connections} connections with {bytes} bytes");
-    ensure!(errors.iter().all(|error| error.abs() <= 0.02), "{summary}");
+    ensure!(ratios.iter().all(|it| expected.contains(it)), "{summary}");
     println!("{summary}");
     Ok(())
 }
@@ -145,13 +152,14 @@ fn compare_incident(listed: &Value, truth: &Incident) -> anyhow::Result<()> {
         "{incident}"
     );
 
-    if let Some(seen) = truth.unavailable {
+    if let Some(seen) = truth.outage {
         let shown = Duration::from_millis(impact["unavailable_millis"].as_u64().unwrap_or(0));
         println!(
             "{}: unavailable for {shown:.1?}, {seen:.1?} for the client",
             truth.problem
         );
-        ensure!(shown.abs_diff(seen) <= TOLERANCE, "{incident}");
+        let expected = seen.saturating_sub(TOLERANCE)..=truth.failed + TOLERANCE;
+        ensure!(expected.contains(&shown), "{incident}");
     }
     Ok(())
 }

@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, ensure};
-use multi_cluster_e2e_lab::client::caller::{Caller, unavailable_time};
+use multi_cluster_e2e_lab::client::caller::{Caller, longest_outage, unavailable_time};
 use multi_cluster_e2e_lab::wan::LinkStatus;
 use multi_cluster_e2e_scenarios::failover::set_link;
 
@@ -181,7 +181,8 @@ pub(super) async fn loss(outlets: &Outlets<'_>, echo: Caller) -> anyhow::Result<
         start,
         end,
         service: "demo/echo",
-        unavailable: None,
+        outage: None,
+        failed: Duration::ZERO,
     })
 }
 
@@ -245,11 +246,13 @@ async fn repaired(
     served_by(&clients.web, "west").await?;
     outlets.cli_shows("check", &["All healthy"]).await?;
 
+    let calls = clients.web.calls_since(start);
     Ok(Incident {
         problem,
         start,
         end,
         service: "demo/web",
-        unavailable: Some(unavailable_time(&clients.web.calls_since(start))),
+        outage: Some(longest_outage(&calls)),
+        failed: unavailable_time(&calls),
     })
 }
