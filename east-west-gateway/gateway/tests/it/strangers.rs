@@ -73,6 +73,9 @@ async fn strangers_neither_block_nor_evict_clients_with_a_certificate() {
     let client = TestClient::new(&pki, CLIENT);
     let mut idle = client.connect(address, END_TO_END).await.unwrap();
 
+    let proxy = &west.gateway.proxy;
+    let evictions = || proxy.metrics.refusals(RefusalReason::TooManyHandshakes);
+
     let mut strangers = Vec::new();
     let mut open = Vec::new();
     for stranger in Stranger::ALL {
@@ -80,6 +83,16 @@ async fn strangers_neither_block_nor_evict_clients_with_a_certificate() {
             for _ in 0..12 {
                 strangers.push(stranger.connect(&pki, address, name).await);
             }
+
+            // Nothing tells a silent client that it is accepted. A late thread could otherwise
+            // accept a whole limit of them after the next client, which would then be the oldest.
+            if matches!(stranger, Stranger::Silent) {
+                let excess = strangers.len() - small_limits().max_handshakes;
+                eventually(DEADLINE, async || evictions() >= excess as u64)
+                    .await
+                    .unwrap();
+            }
+
             let mut stream = client.connect(address, name).await.unwrap();
             assert!(is_echoed(&mut stream).await, "{stranger:?} blocks {name}");
             open.push(stream);
@@ -90,8 +103,6 @@ async fn strangers_neither_block_nor_evict_clients_with_a_certificate() {
         assert!(is_echoed(stream).await);
     }
     read_until_closed(&mut strangers[0]).await;
-    let proxy = &west.gateway.proxy;
-    assert!(proxy.metrics.refusals(RefusalReason::TooManyHandshakes) > 0);
     assert_eq!(
         [&proxy.ingress_permits, &proxy.passthrough_permits].map(|it| it.available_permits()),
         [6, 5]

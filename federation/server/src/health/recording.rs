@@ -31,8 +31,8 @@ pub(super) fn record(
 
     let unavailable = down.into_iter().filter_map(|(import, health)| {
         let cause = health.cause?;
-        let since =
-            last_contact(live, &import.client, health, now).or(start_of_cause(cause, health.since));
+        let since = last_contact(live, &import.client, health, now)
+            .or_else(|| start_of_cause(cause, health.since));
         Some((import, Unavailable { cause, since }))
     });
     let unavailable = unavailable.collect();

@@ -145,7 +145,7 @@ impl HistoryFiles {
             hours.sort_by_key(|hour| hour.abs_diff(now.0 / HOUR_MILLIS));
 
             for distant in hours.into_iter().skip(journal.kept_files) {
-                // The next minute repeats it.
+                // The next hour repeats it.
                 let _ = fs::remove_file(self.path(journal, distant));
             }
         }

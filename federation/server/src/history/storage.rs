@@ -163,7 +163,6 @@ impl Storage {
         let periods = history.traffic().close_minute(calls, now);
         self.append_traffic(&periods, now);
         self.save_journals(now);
-        self.files.remove_distant_files(now);
 
         history.rates().expire(now);
         history.demand().expire(now);
@@ -185,8 +184,11 @@ impl Storage {
         }
     }
 
-    /// Gives old links and transfers their coarser step, in memory and on disk.
+    /// Gives old links and transfers their coarser step, in memory and on disk, and removes the
+    /// oldest files.
     fn compact(&self, now: UnixMillis) {
+        self.files.remove_distant_files(now);
+
         let compacted = self.history.transfers().compact(now);
         for (hour, periods) in compacted {
             self.files.replace(Journal::TRANSFERS, hour, &periods);

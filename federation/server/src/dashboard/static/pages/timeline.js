@@ -83,6 +83,7 @@ function details({ impacts, has_more_impacts: hasMore, changes, page: charts }) 
     return h("li", null, h("a", { href: servicePage(service) }, service), ` for ${clients}${effects.length > 0 ? `: ${effects.join(", ")}` : ""}`);
   };
   const change = ({ at, actor, action, subject }) => h("li", null, `${new Date(at).toLocaleTimeString()} ${actor}: ${action.replaceAll("_", " ")} ${subject}`);
+  const changeList = changes.length > 0 && h("li", null, h("details", null, h("summary", null, `${count(changes.length, "change")} around it`), h("ul", null, changes.map(change))));
   const link = !charts.startsWith("timeline") && h("li", null, h("a", { href: `/dashboard/${charts}`, "data-row": true }, "Charts of that time"));
-  return h("ul", { class: "incident" }, impacts.map(impact), hasMore && h("li", null, "and more services"), changes.map(change), link);
+  return h("ul", { class: "incident" }, impacts.map(impact), hasMore && h("li", null, "and more services"), changeList, link);
 }
