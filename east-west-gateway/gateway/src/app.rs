@@ -1,6 +1,7 @@
 //! Binds the listeners of a gateway, restores its state, and runs its tasks.
 
 use std::convert::Infallible;
+use std::io::Write;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -67,7 +68,11 @@ pub struct Addresses {
 
 impl Gateway {
     /// Binds all listeners and applies the configuration on disk.
-    pub async fn bind(config: &Config, process: &Process) -> Result<Self, Failure> {
+    pub async fn bind(
+        config: &Config,
+        process: &Process,
+        access_log_output: impl Write + Send + 'static,
+    ) -> Result<Self, Failure> {
         let store = Store::open(&config.data_dir)?;
         let ingress = Listeners::bind(config.listen, InboundProtocol::Mesh)?;
         let hbone = bind_optional(config.hbone_listen, InboundProtocol::Hbone)?;
@@ -85,7 +90,7 @@ impl Gateway {
         build_info::register(&mut registry, process.name);
         let mut proxy = proxy_state(config, &addresses, &mut registry);
         let dropped = proxy.metrics.access_log_dropped.clone();
-        proxy.access_log = AccessLog::start(config.access_log, std::io::stdout(), dropped)
+        proxy.access_log = AccessLog::start(config.access_log, access_log_output, dropped)
             .or_exit(Exit::Internal)?;
 
         let proxy = Arc::new(proxy);

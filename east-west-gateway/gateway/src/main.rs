@@ -44,7 +44,8 @@ fn main() -> ExitCode {
         examples: EXAMPLES,
     }
     .run(Config::load, async |config, process: &Process| {
-        Gateway::bind(&config, process).await?.run(process);
+        let gateway = Gateway::bind(&config, process, std::io::stdout()).await?;
+        gateway.run(process);
         Ok(())
     })
 }

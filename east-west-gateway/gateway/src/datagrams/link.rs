@@ -58,7 +58,12 @@ impl Link {
     pub(super) async fn receive(&mut self) -> io::Result<Option<Bytes>> {
         match self {
             Self::Client { received, .. } => Ok(received.recv().await),
-            Self::Gateway(stream) => stream.next().await.transpose(),
+            Self::Gateway(stream) => match stream.next().await {
+                // A gateway does not wait for the other side to close, so its reset can replace
+                // the end of the stream.
+                Some(Err(error)) if is_reset_by_peer(&error) => Ok(None),
+                received => received.transpose(),
+            },
             Self::Endpoint(socket) => loop {
                 let ready = socket.ready(Interest::READABLE | Interest::ERROR).await?;
                 let received = if ready.is_error() {
@@ -107,4 +112,11 @@ impl Link {
             let _ended = stream.get_mut().shutdown().await;
         }
     }
+}
+
+fn is_reset_by_peer(error: &io::Error) -> bool {
+    error
+        .get_ref()
+        .and_then(|cause| cause.downcast_ref::<h2::Error>())
+        .is_some_and(|cause| cause.is_reset() && cause.is_remote())
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use agent_data_plane::GatewayConfig;
 use east_west_gateway_gateway::config::Limits;
 use federation_testkit::eventually;
+use serde_json::json;
 use tokio::net::UdpSocket;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -176,6 +177,18 @@ async fn datagrams_reach_another_cluster_whole_and_in_sessions() {
     east.gateway
         .wait_for_metric("isthmus_gateway_ended_total{reason=\"idle\"} 2")
         .await;
+
+    let other_session = json!({
+        "protocol": "UDP",
+        "service": "demo/game:7000",
+        "client_cluster": "east",
+        "server_cluster": "west",
+        "bytes_sent": 5,
+        "bytes_received": 7,
+        "verdict": "completed",
+    });
+    east.gateway.access_log.wait_for(&other_session).await;
+    west.gateway.access_log.wait_for(&other_session).await;
 
     // The endpoint is no longer ready. Another cluster takes over, also for a client that never
     // pauses.

@@ -12,6 +12,7 @@ use agent_data_plane::{
     DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, ExportedPort, GatewayConfig,
     ServicePortId, Target, TargetGroup, Trust, Via,
 };
+use east_west_gateway_gateway::access_log::AccessLogMode;
 use east_west_gateway_gateway::app::{Addresses, Gateway};
 use east_west_gateway_gateway::config::{AgentAddress, Config, Egress, Limits};
 use east_west_gateway_gateway::egress::EgressState;
@@ -24,6 +25,8 @@ use federation_testkit::ca::{Ca, bundles};
 use federation_testkit::eventually;
 use federation_trust::{Identity, SharedBundles, SharedIdentity};
 use tokio::sync::watch;
+
+use crate::access_log::RecordedLog;
 
 /// Limits the duration of a broken test.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(20);
@@ -168,7 +171,7 @@ pub(crate) fn gateway_config(agent: &LocalAddr, data_dir: &Path) -> Config {
     let any = SocketAddr::from(([127, 0, 0, 1], 0));
     Config {
         standard_metrics: true,
-        access_log: Default::default(),
+        access_log: AccessLogMode::All,
         machine_agent: None,
         name: "gw-1".to_owned(),
         agent: AgentAddress::Local(agent.clone()),
@@ -193,6 +196,7 @@ pub(crate) struct TestGateway {
     pub(crate) proxy: Arc<ProxyState>,
     pub(crate) egress: watch::Receiver<EgressState>,
     pub(crate) process: Process,
+    pub(crate) access_log: RecordedLog,
     trigger: DrainTrigger,
 }
 
@@ -211,7 +215,10 @@ impl TestGateway {
 
     pub(crate) async fn start_with_config(config: &Config) -> Self {
         let (trigger, process) = Process::new("isthmus-gateway");
-        let gateway = Gateway::bind(config, &process).await.unwrap();
+        let access_log = RecordedLog::default();
+        let gateway = Gateway::bind(config, &process, access_log.clone())
+            .await
+            .unwrap();
         let addresses = gateway.addresses();
         let proxy = gateway.proxy().clone();
         let egress = gateway.egress();
@@ -222,6 +229,7 @@ impl TestGateway {
             proxy,
             egress,
             process,
+            access_log,
             trigger,
         }
     }

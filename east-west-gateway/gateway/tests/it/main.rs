@@ -6,6 +6,7 @@
     reason = "a panic fails the test"
 )]
 
+mod access_log;
 mod agent_tls;
 mod assigned_ports;
 mod backends;
