@@ -48,6 +48,7 @@ pub struct RecordedConnection {
     /// before that.
     sent_at: AtomicU64,
     answered: AtomicBool,
+    expects_response: bool,
 }
 
 impl<K: Ord + From<TrafficKey>> TrafficRecorder<K> {
@@ -109,6 +110,7 @@ impl<K: Ord + From<TrafficKey>> TrafficRecorder<K> {
             accepted_at,
             sent_at: AtomicU64::new(u64::from(sent > 0)),
             answered: AtomicBool::new(false),
+            expects_response: false,
         }
     }
 
@@ -165,10 +167,15 @@ impl Counters {
 }
 
 impl RecordedConnection {
+    /// For a protocol in which the server responds to the first data. If the connection ends
+    /// without a response, the time for which the client has waited is its latency. Otherwise, a
+    /// server that hangs would keep the latency of its last responses.
+    pub const fn expect_response(&mut self) {
+        self.expects_response = true;
+    }
+
     /// Records transferred bytes. The first response determines the latency of the connection.
     pub fn moved(&self, direction: Direction, bytes: usize) {
-        let elapsed = || u64::try_from(self.accepted_at.elapsed().as_micros()).unwrap_or(u64::MAX);
-
         match direction {
             Direction::ToServer => {
                 self.counters
@@ -176,29 +183,43 @@ impl RecordedConnection {
                     .fetch_add(bytes as u64, Ordering::Relaxed);
                 if self.sent_at.load(Ordering::Relaxed) == 0 {
                     self.sent_at
-                        .store(elapsed().saturating_add(1), Ordering::Relaxed);
+                        .store(self.age_micros().saturating_add(1), Ordering::Relaxed);
                 }
             }
             Direction::ToClient => {
                 self.counters
                     .bytes_received
                     .fetch_add(bytes as u64, Ordering::Relaxed);
-
-                if !self.answered.load(Ordering::Relaxed)
-                    && !self.answered.swap(true, Ordering::Relaxed)
-                {
-                    let sent_at = self.sent_at.load(Ordering::Relaxed).saturating_sub(1);
-                    let latency =
-                        u32::try_from(elapsed().saturating_sub(sent_at)).unwrap_or(u32::MAX);
-
-                    let mut latencies = self
-                        .counters
-                        .latencies
-                        .lock()
-                        .unwrap_or_else(PoisonError::into_inner);
-                    latencies.record(latency, 1);
-                }
+                self.record_latency_once();
             }
+        }
+    }
+
+    fn record_latency_once(&self) {
+        if self.answered.load(Ordering::Relaxed) || self.answered.swap(true, Ordering::Relaxed) {
+            return;
+        }
+
+        let sent_at = self.sent_at.load(Ordering::Relaxed).saturating_sub(1);
+        let latency = u32::try_from(self.age_micros().saturating_sub(sent_at)).unwrap_or(u32::MAX);
+
+        let mut latencies = self
+            .counters
+            .latencies
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        latencies.record(latency, 1);
+    }
+
+    fn age_micros(&self) -> u64 {
+        u64::try_from(self.accepted_at.elapsed().as_micros()).unwrap_or(u64::MAX)
+    }
+}
+
+impl Drop for RecordedConnection {
+    fn drop(&mut self) {
+        if self.expects_response && self.sent_at.load(Ordering::Relaxed) > 0 {
+            self.record_latency_once();
         }
     }
 }
@@ -262,6 +283,33 @@ mod tests {
             stats.latencies.percentile(99).unwrap().abs_diff(80_000) < 6_000,
             "{stats:?}"
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn client_that_gives_up_on_a_response_has_its_wait_as_latency() {
+        for (expects_response, sent, has_latency) in
+            [(true, 10, true), (true, 0, false), (false, 10, false)]
+        {
+            let recorder = TrafficRecorder::<TrafficKey>::default();
+            let mut connection = recorder.connected(key(), Instant::now(), sent);
+            if expects_response {
+                connection.expect_response();
+            }
+
+            tokio::time::advance(Duration::from_secs(3)).await;
+            drop(connection);
+
+            let report = recorder.take();
+            let median = report
+                .imports
+                .values()
+                .next()
+                .unwrap()
+                .latencies
+                .percentile(50);
+            assert_eq!(median.is_some(), has_latency);
+            assert!(median.is_none_or(|micros| micros.abs_diff(3_000_000) < 200_000));
+        }
     }
 
     #[test]

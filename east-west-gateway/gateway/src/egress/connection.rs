@@ -49,6 +49,7 @@ impl ConnectedUpstream {
         proxy: &ProxyState,
         client: &LocalClient<'_>,
         target: &Target,
+        protocol: AppProtocol,
         sent_bytes: usize,
     ) -> Self {
         let Self {
@@ -83,10 +84,14 @@ impl ConnectedUpstream {
             key.traffic.edge = None;
         }
 
-        let traffic = proxy
+        let mut traffic = proxy
             .traffic
             .recorder
             .connected(key, client.accepted_at, sent_bytes);
+        if matches!(protocol, AppProtocol::Http | AppProtocol::Http2) {
+            traffic.expect_response();
+        }
+
         Self {
             server,
             tracked: tracked.with_traffic(traffic),
@@ -222,7 +227,7 @@ async fn connect(
             ConnectReply::Connected => {
                 proxy.health.record_success(Some(port), target);
                 let upstream = ConnectedUpstream { server, tracked };
-                return Ok(upstream.counted(proxy, local, target, buffered.len()));
+                return Ok(upstream.counted(proxy, local, target, outbound.app, buffered.len()));
             }
             ConnectReply::Unreachable => {
                 proxy

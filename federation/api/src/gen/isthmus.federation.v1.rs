@@ -3444,6 +3444,9 @@ pub struct TrafficResponse {
     /// From and to the requested caller, or between all clusters. Empty if the request names a service.
     #[prost(message, repeated, tag = "2")]
     pub flows: ::prost::alloc::vec::Vec<Flow>,
+    /// The requested clusters whose agents do not report now. Their traffic is old or missing.
+    #[prost(string, repeated, tag = "3")]
+    pub silent_clusters: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The data from one cluster to another within the last minute.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3522,9 +3525,16 @@ pub struct IncidentsResponse {
     pub omitted: u32,
     #[prost(uint64, tag = "3")]
     pub now_unix_millis: u64,
-    /// The parts of the period in which the server recorded nothing.
-    #[prost(uint64, tag = "4")]
-    pub unrecorded_millis: u64,
+    /// The last parts of the period in which the server did not run, oldest first.
+    #[prost(message, repeated, tag = "4")]
+    pub gaps: ::prost::alloc::vec::Vec<Gap>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Gap {
+    #[prost(uint64, tag = "1")]
+    pub start_unix_millis: u64,
+    #[prost(uint64, tag = "2")]
+    pub end_unix_millis: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Incident {

@@ -11,9 +11,6 @@ use crate::client::Client;
 use crate::failure::Failure;
 use crate::output::{Report, counted, format_age, format_unix_millis, print};
 
-/// A shorter time without the server is not mentioned, in milliseconds.
-const MIN_UNRECORDED_MILLIS: u64 = 60_000;
-
 /// The incidents that one server has recorded.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct IncidentList {
@@ -21,10 +18,17 @@ pub struct IncidentList {
     pub incidents: Vec<Incident>,
     /// Number of earlier incidents in the period.
     pub omitted: u32,
-    /// The part of the period in which the server did not run.
-    pub unrecorded_millis: u64,
+    /// Oldest first.
+    pub gaps: Vec<Gap>,
     /// The clusterset's time.
     pub now_unix_millis: u64,
+}
+
+/// A part of the period in which the server did not run.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Gap {
+    pub start_unix_millis: u64,
+    pub end_unix_millis: u64,
 }
 
 /// A problem that lasted for some time.
@@ -75,6 +79,11 @@ pub(super) async fn run(
 
 impl From<wire::IncidentsResponse> for IncidentList {
     fn from(response: wire::IncidentsResponse) -> Self {
+        let gaps = response.gaps.iter().map(|gap| Gap {
+            start_unix_millis: gap.start_unix_millis,
+            end_unix_millis: gap.end_unix_millis,
+        });
+
         Self {
             incidents: response
                 .incidents
@@ -83,7 +92,7 @@ impl From<wire::IncidentsResponse> for IncidentList {
                 .map(Into::into)
                 .collect(),
             omitted: response.omitted,
-            unrecorded_millis: response.unrecorded_millis,
+            gaps: gaps.collect(),
             now_unix_millis: response.now_unix_millis,
         }
     }
@@ -132,13 +141,20 @@ impl Report for IncidentList {
             let omitted = counted(self.omitted as usize, "earlier incident");
             parts.push(format!("Note: the list omits {omitted}; use --until\n"));
         }
-        if self.unrecorded_millis >= MIN_UNRECORDED_MILLIS {
-            parts.push(format!(
-                "Note: the server did not run for {} of this period, and knows no incidents of that time\n",
-                format_age(self.unrecorded_millis)
-            ));
+        if !self.gaps.is_empty() {
+            parts.push(self.gaps.iter().map(Gap::to_text).collect());
         }
         parts.join("\n")
+    }
+}
+
+impl Gap {
+    fn to_text(&self) -> String {
+        format!(
+            "Note: the server did not run from {} to {}, and knows no incidents of that time\n",
+            format_unix_millis(self.start_unix_millis),
+            format_unix_millis(self.end_unix_millis)
+        )
     }
 }
 

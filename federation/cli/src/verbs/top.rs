@@ -10,7 +10,7 @@ use federation_model::graph::{Graph, Node, Traffic};
 use federation_model::traffic::TrafficReport;
 use serde::Serialize;
 
-use super::traffic::{UnavailableRow, unavailable_rows};
+use super::traffic::{UnavailableRow, silent_clusters_text, unavailable_rows};
 use crate::arguments::{Format, TopArgs, TopOrder};
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
@@ -30,6 +30,8 @@ pub struct Top<'a> {
     rows: Vec<Row<'a>>,
     /// Within the last minute. These imports have no traffic during their outages.
     unavailable: Vec<UnavailableRow>,
+    /// Their agents do not report now, so their traffic is old or missing.
+    silent_clusters: Vec<String>,
 }
 
 /// The traffic that a node serves: all of it, or that of one client.
@@ -56,10 +58,9 @@ pub(super) async fn run(
         let clusters: Result<Vec<_>, _> =
             clusters.into_iter().map(TrafficReport::try_from).collect();
         let clusters = clusters.map_err(|error| Failure::new(Kind::Refused, error.to_string()))?;
-        let top = Top {
-            unavailable: fetch_unavailable(client, arguments).await?,
-            ..Top::new(&clusters, arguments)
-        };
+
+        let mut top = Top::new(&clusters, arguments);
+        add_uncounted(&mut top, client, arguments).await?;
         let is_open = print_frame(&top, format, clears)?;
 
         if top.truncated {
@@ -76,10 +77,12 @@ pub(super) async fn run(
     }
 }
 
-async fn fetch_unavailable(
+/// Adds what the service graph cannot show: outages, and clusters without reports.
+async fn add_uncounted(
+    top: &mut Top<'_>,
     client: &Client,
     arguments: &TopArgs,
-) -> Result<Vec<UnavailableRow>, Failure> {
+) -> Result<(), Failure> {
     let caller = arguments.cluster.as_ref().map(ToString::to_string);
     let request = TrafficRequest {
         service: None,
@@ -91,7 +94,10 @@ async fn fetch_unavailable(
     if let Some(namespace) = &arguments.namespace {
         rows.retain(|row| row.service.starts_with(&format!("{namespace}/")));
     }
-    Ok(rows)
+
+    top.unavailable = rows;
+    top.silent_clusters = traffic.silent_clusters;
+    Ok(())
 }
 
 impl<'a> Top<'a> {
@@ -148,6 +154,7 @@ impl<'a> Top<'a> {
             truncated: clusters.iter().any(|cluster| cluster.is_truncated),
             rows,
             unavailable: Vec::new(),
+            silent_clusters: Vec::new(),
         }
     }
 }
@@ -158,7 +165,7 @@ impl Report for Top<'_> {
         if !self.rows.is_empty() || text.is_empty() {
             text.push_str(&self.table_text());
         }
-        text
+        text + &silent_clusters_text(&self.silent_clusters)
     }
 }
 

@@ -24,6 +24,8 @@ pub struct Traffic {
     pub links: Vec<LinkRow>,
     /// No proxy counts the calls to these imports during their outages.
     pub unavailable: Vec<UnavailableRow>,
+    /// Their agents do not report now, so their calls are old or missing.
+    pub silent_clusters: Vec<String>,
 }
 
 /// An import that was unavailable within the last minute.
@@ -115,7 +117,12 @@ pub async fn fetch(
 }
 
 /// Creates the report from the response of a server.
-pub fn report(TrafficResponse { callers, flows }: TrafficResponse) -> Result<Traffic, Failure> {
+pub fn report(response: TrafficResponse) -> Result<Traffic, Failure> {
+    let TrafficResponse {
+        callers,
+        flows,
+        silent_clusters,
+    } = response;
     let unavailable = unavailable_rows(&callers)?;
 
     let mut calls = Vec::new();
@@ -141,7 +148,20 @@ pub fn report(TrafficResponse { callers, flows }: TrafficResponse) -> Result<Tra
         calls,
         links: flows.into_iter().map(link).collect(),
         unavailable,
+        silent_clusters,
     })
+}
+
+/// Empty if all clusters report.
+pub(super) fn silent_clusters_text(clusters: &[String]) -> String {
+    if clusters.is_empty() {
+        return String::new();
+    }
+
+    format!(
+        "Note: the server gets no reports from {}, so that traffic is old or missing\n",
+        clusters.join(", ")
+    )
 }
 
 pub(super) fn unavailable_rows(callers: &[CallerTraffic]) -> Result<Vec<UnavailableRow>, Failure> {

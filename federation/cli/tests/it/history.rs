@@ -42,7 +42,10 @@ fn incidents_name_clients_changes_and_gaps() {
         incidents: vec![incident],
         omitted: 2,
         now_unix_millis: NIGHT + 3_600_000,
-        unrecorded_millis: 300_000,
+        gaps: vec![wire::Gap {
+            start_unix_millis: NIGHT + 600_000,
+            end_unix_millis: NIGHT + 900_000,
+        }],
     });
     insta::assert_snapshot!("incidents", text_and_json(&list));
 }

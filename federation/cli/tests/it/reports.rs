@@ -472,6 +472,7 @@ fn traffic_shows_rates_and_latencies() {
     let response = TrafficResponse {
         callers: vec![east],
         flows,
+        silent_clusters: vec!["south".to_owned()],
     };
     insta::assert_snapshot!(
         "traffic",

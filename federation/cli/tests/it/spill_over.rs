@@ -107,7 +107,7 @@ fn demand_of_an_earlier_server_is_the_sum_over_all_exporters() {
 
     let demand = demand_from_traffic(TrafficResponse {
         callers: vec![east],
-        flows: Vec::new(),
+        ..TrafficResponse::default()
     })
     .unwrap();
 

@@ -13,6 +13,11 @@ use federation_model::{ClusterId, UnixMillis};
 pub(crate) use self::period::{Counts, Period, Route};
 use super::{HOUR_MILLIS, QUARTER_MILLIS, WEEK_MILLIS};
 
+/// A shorter stop of the server is not reported, in milliseconds.
+const MIN_GAP_MILLIS: u64 = 10_000;
+/// Maximum number of stops that are reported.
+const MAX_GAPS: usize = 20;
+
 #[derive(Debug, Default)]
 pub(crate) struct TransferHistory {
     /// Oldest first.
@@ -91,7 +96,10 @@ impl TransferHistory {
                 _ => HOUR_MILLIS,
             };
 
-            let steps = of_hour.chunk_by(|one, other| one.from.0 / step == other.from.0 / step);
+            // A sum must not hide the time in which the server did not run.
+            let steps = of_hour.chunk_by(|one, next| {
+                one.from.0 / step == next.from.0 / step && next.from.since(one.to) < MIN_GAP_MILLIS
+            });
             let mut merged: Vec<Period> = steps.filter_map(Period::sum).collect();
             merged.iter_mut().for_each(Period::limit_rows);
 
@@ -123,16 +131,22 @@ impl TransferHistory {
         Period::sum(parts).unwrap_or_else(|| Period::starting_at(since))
     }
 
-    /// The time between `since` and `until` in which this server did not run.
-    pub(crate) fn unrecorded_ms(&self, since: UnixMillis, until: UnixMillis) -> u64 {
+    /// The last spans between `since` and `until` in which this server did not run, oldest first.
+    pub(crate) fn gaps(&self, since: UnixMillis, until: UnixMillis) -> Vec<[UnixMillis; 2]> {
         let closed = self.closed.iter().map(|period| (period.from, period.to));
         let open = self.open.iter().map(|period| (period.from, until));
 
-        let recorded: u64 = closed
-            .chain(open)
-            .map(|(from, to)| to.min(until).since(from.max(since)))
-            .sum();
-        until.since(since).saturating_sub(recorded)
+        let mut gaps = Vec::new();
+        let mut recorded_until = since;
+        for (from, to) in closed.chain(open) {
+            let end = from.min(until);
+            if end.since(recorded_until) >= MIN_GAP_MILLIS {
+                gaps.push([recorded_until, end]);
+            }
+            recorded_until = recorded_until.max(to);
+        }
+
+        gaps.split_off(gaps.len().saturating_sub(MAX_GAPS))
     }
 
     /// The spans of time with reports of `cluster`, oldest first.

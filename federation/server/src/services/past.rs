@@ -74,11 +74,17 @@ fn list_incidents(query: &Query) -> wire::IncidentsResponse {
     let incidents = found.into_iter().map(|it| incident_to_wire(it, &sources));
     let incidents = incidents.collect();
 
+    let gaps = history.transfers().gaps(query.since, query.until);
+    let gaps = gaps.into_iter().map(|[start, end]| wire::Gap {
+        start_unix_millis: start.0,
+        end_unix_millis: end.0,
+    });
+
     wire::IncidentsResponse {
         incidents,
         omitted: u32::try_from(omitted).unwrap_or(u32::MAX),
         now_unix_millis: query.now.0,
-        unrecorded_millis: history.transfers().unrecorded_ms(query.since, query.until),
+        gaps: gaps.collect(),
     }
 }
 

@@ -44,9 +44,14 @@ pub(super) fn traffic(
     let selected = clusters
         .into_iter()
         .filter(|cluster| caller.as_ref().is_none_or(|caller| caller == cluster));
+    let silent = selected
+        .clone()
+        .filter(|cluster| context.health.live.of(cluster).is_none());
+
     Ok(wire::TrafficResponse {
         callers: selected.filter_map(traffic).collect(),
         flows,
+        silent_clusters: silent.map(|cluster| cluster.to_string()).collect(),
     })
 }
 

@@ -1,6 +1,6 @@
 //! The traffic as tables.
 
-use super::{Traffic, TrafficRow, UnavailableRow};
+use super::{Traffic, TrafficRow, UnavailableRow, silent_clusters_text};
 use crate::output::{Report, Table, format_bytes, format_count, format_micros, format_share};
 
 /// Maximum number of workloads in a cell.
@@ -14,8 +14,9 @@ const HEADINGS: [&str; 14] = [
 
 impl Report for Traffic {
     fn to_text(&self) -> String {
+        let calls = self.calls_text() + &silent_clusters_text(&self.silent_clusters);
         if self.links.is_empty() {
-            return self.calls_text();
+            return calls;
         }
 
         let mut links = Table::new(&["FROM", "TO", "BYTES/S", "RETRANSMITTED"]);
@@ -32,11 +33,7 @@ impl Report for Traffic {
             ]);
         }
 
-        format!(
-            "{}\nBetween clusters:\n{}",
-            self.calls_text(),
-            links.to_text()
-        )
+        format!("{calls}\nBetween clusters:\n{}", links.to_text())
     }
 }
 

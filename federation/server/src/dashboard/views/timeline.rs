@@ -5,7 +5,7 @@ mod events;
 
 use std::cmp::Reverse;
 
-use federation_model::State;
+use federation_model::{State, UnixMillis};
 use serde::Serialize;
 
 pub(super) use self::entries::Entry;
@@ -33,8 +33,8 @@ pub(super) struct Timeline {
     entries: Vec<Entry>,
     /// Number of all entries in the period.
     found: usize,
-    /// The part of the period in which this server did not run.
-    unrecorded_millis: u64,
+    /// The parts of the period in which this server did not run.
+    gaps: Vec<[UnixMillis; 2]>,
 }
 
 /// The period and the entries that are shown.
@@ -126,7 +126,7 @@ pub(super) fn timeline(snapshot: &DashboardSnapshot, query: &Query) -> Timeline 
         events,
         entries,
         found,
-        unrecorded_millis: snapshot.past.transfers().unrecorded_ms(since, until),
+        gaps: snapshot.past.transfers().gaps(since, until),
     }
 }
 

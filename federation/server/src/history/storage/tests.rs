@@ -105,7 +105,13 @@ fn time_without_the_server_is_not_recorded() {
     let transfers = storage.history.transfers();
     let sum = transfers.sum(START, now, now);
     assert_eq!(sum.unrecorded_ms(&parse("east")), 9 * MINUTE_MILLIS);
-    assert_eq!(transfers.unrecorded_ms(START, now), 9 * MINUTE_MILLIS);
+
+    let gap = [START.plus(MINUTE_MILLIS), restarted_at];
+    assert_eq!(transfers.gaps(START, now), [gap]);
+
+    drop(transfers);
+    storage.compact(now.plus(2 * DAY_MILLIS));
+    assert_eq!(storage.history.transfers().gaps(START, now), [gap]);
 }
 
 /// The limit that the manual states, for names of a usual length.

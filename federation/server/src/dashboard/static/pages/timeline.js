@@ -14,9 +14,6 @@ export const refreshOn = "revision";
 export const request = (params) => `timeline?${new URLSearchParams({ show: params.show ?? "", q: params.q ?? "", ...periodQuery(period(params)) })}`;
 export const command = (params) => `isthmus incidents ${periodFlags(period(params))}`;
 
-/** A shorter time without this server is not mentioned, in milliseconds. */
-const MIN_UNRECORDED = 60_000;
-
 const KINDS = [
   ["quorum", "Quorum"],
   ["server", "Servers"],
@@ -37,10 +34,12 @@ export function view(data, query) {
     h("h1", null, "Timeline"),
     periodForm("timeline", params, "hour", search, h("output", null, count(data.found, "event"))),
     h("div", { class: "tabs", role: "group", "aria-label": "Kind" }, tab("all", show === "", "All", { show: "" }), KINDS.map(([kind, text]) => tab(kind, show === kind, text, { show: kind }))),
-    data.unrecorded_millis >= MIN_UNRECORDED && h("p", { class: "none" }, `This server did not run for ${duration(data.unrecorded_millis)} of this period, and knows no incidents of that time.`),
+    data.gaps.length > 0 && h("p", { class: "none" }, `This server did not run, and knows no incidents, ${data.gaps.map(gapText).join(", and ")}.`),
     data.entries.length === 0 ? emptyState("Nothing was recorded in this period. To simulate an outage:", "isthmus failover simulate 'down(CLUSTER)'") : [lanes(data), list(data.entries)],
   ];
 }
+
+const gapText = ([from, to]) => `from ${day(from)} ${clock(from)} to ${day(to)} ${clock(to)}`;
 
 /** The horizontal position of a time. */
 const position = (at, { from, to }) => `${(Math.min(1, Math.max(0, (at - from) / (to - from))) * 100).toFixed(2)}%`;

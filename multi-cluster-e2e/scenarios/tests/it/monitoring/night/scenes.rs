@@ -53,6 +53,9 @@ pub(super) async fn slow_link(
     outlets.alert_is_active("IsthmusLinkSlow").await?;
     served_by(&clients.shop, "south").await?;
 
+    // An incident lacks the traffic that is reported after its end.
+    outlets.cli_shows("incidents", &["served by south"]).await?;
+
     let path = "latency?from=east&to=west";
     let page = outlets
         .page_shows(path, &["The network is slow"], "slow")
