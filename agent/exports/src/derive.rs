@@ -134,6 +134,7 @@ fn derive_export(
         traffic_distribution: behavior::traffic_distribution(spec)?,
         recovery: Recovery::Stable,
         policies: Vec::new(),
+        routes: Vec::new(),
         ip_families: behavior::ip_families(spec)?,
         labels: service_export.exported_labels.clone(),
         annotations: service_export.exported_annotations.clone(),

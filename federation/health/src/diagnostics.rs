@@ -21,6 +21,9 @@ pub const MAX_TARGET_PORTS: usize = 16;
 /// Maximum number of denials, and of notes about exports, in a report.
 pub const MAX_NOTES: usize = 100;
 
+/// Maximum number of Services that fail over under their own name, in a report.
+pub const MAX_LOCAL_NAMES: usize = 2_000;
+
 /// The AuthorizationPolicies that have recently denied connections, by exported service and client
 /// cluster. The text is empty if the policies are unknown.
 pub type Denials = BTreeMap<(ServiceId, ClusterId), String>;
@@ -37,6 +40,21 @@ pub struct Diagnostics {
     pub ca_issuer: Option<CaIssuer>,
     pub denials: Denials,
     pub export_notes: Vec<ExportNote>,
+    /// The imported services whose local Service has the label `isthmus.dev/cluster-local`.
+    pub local_names: BTreeMap<ServiceId, LocalName>,
+}
+
+/// Where the `cluster.local` name of a Service leads, if it should fail over.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum LocalName {
+    /// To its ready pods.
+    LocalPods,
+    /// To other clusters, because no local pod is ready.
+    OtherClusters,
+    /// Neither a local pod is ready, nor can another cluster take the traffic.
+    Unavailable,
+    /// The Service cannot fail over, for this reason.
+    Unsupported(String),
 }
 
 /// A setting of an export that can make its connections fail.

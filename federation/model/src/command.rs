@@ -419,8 +419,8 @@ pub const TARGET_PORTS_COMMAND_SET: u32 = 9;
 /// sources, values, logins and denied calls.
 pub const ROLES_COMMAND_SET: u32 = 10;
 
-/// The first set whose servers keep claims and provisional VIPs, tell a rollout from a failure, and
-/// drop the join tokens after a rollback.
+/// The first set whose servers keep claims, provisional VIPs and shared routes, tell a rollout from
+/// a failure, and drop the join tokens after a rollback.
 pub const CLAIMS_COMMAND_SET: u32 = 11;
 
 impl Command {

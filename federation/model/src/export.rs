@@ -36,7 +36,9 @@ pub const MAX_LABEL_VALUE: usize = 63;
 pub const MAX_ANNOTATION_VALUE: usize = 4_096;
 /// Maximum number of shared policies of an export.
 pub const MAX_POLICIES: usize = 32;
-/// Longest `spec` of a shared policy, in bytes.
+/// Maximum number of shared routes and DestinationRules of an export.
+pub const MAX_ROUTES: usize = 32;
+/// Longest `spec` of a shared policy or route, in bytes.
 pub const MAX_POLICY_SPEC: usize = 16 * 1024;
 
 /// The export of one service by one cluster.
@@ -89,6 +91,10 @@ pub struct Export {
     /// Policies about its pods in all clusters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub policies: Vec<SharedPolicy>,
+    /// Routes and DestinationRules for the clients in other clusters. Since
+    /// [`CLAIMS_COMMAND_SET`](crate::command::CLAIMS_COMMAND_SET).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub routes: Vec<SharedRoute>,
     /// What one ready endpoint can take. Since
     /// [`GEO_FAILOVER_COMMAND_SET`](crate::command::GEO_FAILOVER_COMMAND_SET).
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -106,6 +112,17 @@ pub struct Export {
 /// An AuthorizationPolicy that holds in all clusters, for the pods of an exported service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SharedPolicy {
+    /// Its name in the exporting cluster.
+    pub name: String,
+    /// Its `spec`, as JSON.
+    pub spec: String,
+}
+
+/// A route or a DestinationRule that the proxies of importing clusters follow.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SharedRoute {
+    /// Its kind, such as `HTTPRoute`. Agents ignore unknown kinds.
+    pub kind: String,
     /// Its name in the exporting cluster.
     pub name: String,
     /// Its `spec`, as JSON.
@@ -366,6 +383,11 @@ impl Export {
                 .iter()
                 .map(|policy| ELEMENT + policy.name.len() + policy.spec.len())
                 .sum::<usize>()
+            + self
+                .routes
+                .iter()
+                .map(|route| ELEMENT + route.kind.len() + route.name.len() + route.spec.len())
+                .sum::<usize>()
     }
 
     /// Whether `other` differs at most in what `apply` sets and in the generation.
@@ -401,6 +423,7 @@ impl Export {
             recovery: _,
             is_terminating: _,
             policies,
+            routes,
             capacity,
             active,
         } = self;
@@ -418,6 +441,7 @@ impl Export {
             && scope == &other.scope
             && mtls == &other.mtls
             && policies == &other.policies
+            && routes == &other.routes
             && capacity == &other.capacity
             && active == &other.active
     }
@@ -449,6 +473,7 @@ impl Export {
             ("exported labels", self.labels.len(), MAX_METADATA),
             ("exported annotations", self.annotations.len(), MAX_METADATA),
             ("shared policies", self.policies.len(), MAX_POLICIES),
+            ("shared routes", self.routes.len(), MAX_ROUTES),
         ])
     }
 }

@@ -141,6 +141,7 @@ pub fn export(cluster: &str, service: &str) -> Export {
         endpoint_list: None,
         recovery: Recovery::Stable,
         policies: Vec::new(),
+        routes: Vec::new(),
         capacity: None,
         active: None,
         is_terminating: false,

@@ -2,8 +2,8 @@
 //! do not invalidate the rest of a report.
 
 use federation_health::diagnostics::{
-    CaIssuer, Denials, ExportNote, MAX_FAILING_EXPORTS, MAX_NAMESPACES, MAX_NOTES,
-    MAX_TARGET_PORTS, PortMapping,
+    CaIssuer, Denials, ExportNote, LocalName, MAX_FAILING_EXPORTS, MAX_LOCAL_NAMES, MAX_NAMESPACES,
+    MAX_NOTES, MAX_TARGET_PORTS, PortMapping,
 };
 use federation_health::ignored::{MAX_IGNORED, MAX_SCOPES};
 use federation_health::{Diagnostics, IgnoredResource};
@@ -19,6 +19,7 @@ impl From<wire::Diagnostics> for Diagnostics {
     fn from(from: wire::Diagnostics) -> Self {
         let namespaces = from.missing_namespaces.iter().take(MAX_NAMESPACES);
         let notes = from.export_notes.into_iter().take(MAX_NOTES);
+        let local_names = from.local_names.into_iter().take(MAX_LOCAL_NAMES);
         let mut diagnostics = Self {
             ignored: ignored_from_wire(from.ignored),
             missing_namespaces: namespaces.filter_map(|name| name.parse().ok()).collect(),
@@ -30,6 +31,7 @@ impl From<wire::Diagnostics> for Diagnostics {
             }),
             denials: denials_from_wire(from.denials),
             export_notes: notes.filter_map(note_from_wire).collect(),
+            local_names: local_names.filter_map(local_name_from_wire).collect(),
             ..Self::default()
         };
 
@@ -64,6 +66,7 @@ impl From<&Diagnostics> for wire::Diagnostics {
             target_ports,
             denials: denials_to_wire(&from.denials),
             export_notes: from.export_notes.iter().map(note_to_wire).collect(),
+            local_names: from.local_names.iter().map(local_name_to_wire).collect(),
             ca_issuer: from.ca_issuer.clone().map(|issuer| wire::CaIssuer {
                 ca: issuer.ca,
                 issuer: issuer.issuer,
@@ -112,6 +115,33 @@ fn note_to_wire(from: &ExportNote) -> wire::ExportNote {
         service: Some((&from.service).into()),
         text: printable(&from.text),
         next_step: from.next_step.clone().unwrap_or_default(),
+    }
+}
+
+fn local_name_from_wire(from: wire::LocalName) -> Option<(ServiceId, LocalName)> {
+    let name = if !from.obstacle.is_empty() {
+        LocalName::Unsupported(printable(&from.obstacle))
+    } else if from.has_ready_pods {
+        LocalName::LocalPods
+    } else if from.has_failed_over {
+        LocalName::OtherClusters
+    } else {
+        LocalName::Unavailable
+    };
+    Some((from.service?.try_into().ok()?, name))
+}
+
+fn local_name_to_wire((service, name): (&ServiceId, &LocalName)) -> wire::LocalName {
+    let obstacle = match name {
+        LocalName::Unsupported(obstacle) => obstacle.clone(),
+        LocalName::LocalPods | LocalName::OtherClusters | LocalName::Unavailable => String::new(),
+    };
+
+    wire::LocalName {
+        service: Some(service.into()),
+        has_ready_pods: *name == LocalName::LocalPods,
+        has_failed_over: *name == LocalName::OtherClusters,
+        obstacle,
     }
 }
 

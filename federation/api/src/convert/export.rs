@@ -7,8 +7,8 @@ use federation_model::endpoint::{Endpoint, MAX_ENDPOINTS};
 use federation_model::export::{
     Export, ExportKind, ExportScope, InternalTrafficPolicy, Locality, MAX_ANNOTATION_VALUE,
     MAX_LABEL_VALUE, MAX_LOCALITIES, MAX_METADATA, MAX_NAMES, MAX_POLICIES, MAX_POLICY_SPEC,
-    MAX_PORTS, MAX_QUALIFIED_NAME, MAX_TRAFFIC_DISTRIBUTION, MtlsMode, Protocol, ServicePort,
-    SessionAffinity, SharedPolicy,
+    MAX_PORTS, MAX_QUALIFIED_NAME, MAX_ROUTES, MAX_TRAFFIC_DISTRIBUTION, MtlsMode, Protocol,
+    ServicePort, SessionAffinity, SharedPolicy, SharedRoute,
 };
 use federation_model::ids::{Generation, UnixMillis};
 use federation_model::{IpFamily, Rate};
@@ -100,6 +100,7 @@ impl TryFrom<wire::Export> for Export {
                 .transpose()?,
             recovery: recovery::from_wire(from.recovery),
             policies: field::list("policies", from.policies, MAX_POLICIES, policy)?,
+            routes: field::list("routes", from.routes, MAX_ROUTES, route)?,
             capacity: (from.capacity_millis > 0).then(|| Rate::from_millis(from.capacity_millis)),
             active: from
                 .active
@@ -114,6 +115,14 @@ fn policy(from: wire::SharedPolicy) -> Result<SharedPolicy, ConvertError> {
     let name = field::bounded("name", from.name, MAX_QUALIFIED_NAME)?;
     Ok(SharedPolicy {
         name,
+        spec: field::bounded("spec", from.spec, MAX_POLICY_SPEC)?,
+    })
+}
+
+fn route(from: wire::SharedRoute) -> Result<SharedRoute, ConvertError> {
+    Ok(SharedRoute {
+        kind: field::bounded("kind", from.kind, MAX_LABEL_VALUE)?,
+        name: field::bounded("name", from.name, MAX_QUALIFIED_NAME)?,
         spec: field::bounded("spec", from.spec, MAX_POLICY_SPEC)?,
     })
 }
@@ -287,6 +296,15 @@ impl From<&Export> for wire::Export {
                 .map(|policy| wire::SharedPolicy {
                     name: policy.name.clone(),
                     spec: policy.spec.clone(),
+                })
+                .collect(),
+            routes: from
+                .routes
+                .iter()
+                .map(|route| wire::SharedRoute {
+                    kind: route.kind.clone(),
+                    name: route.name.clone(),
+                    spec: route.spec.clone(),
                 })
                 .collect(),
         }

@@ -394,6 +394,9 @@ pub struct Export {
     /// No pod is ready, and the endpoints that count as ready are terminating. Ignored until all servers can store it.
     #[prost(bool, tag = "25")]
     pub terminating: bool,
+    /// Routes and DestinationRules for the clients in other clusters. Ignored until all servers can store them.
+    #[prost(message, repeated, tag = "26")]
+    pub routes: ::prost::alloc::vec::Vec<SharedRoute>,
     #[prost(oneof = "export::Scope", tags = "10, 11")]
     pub scope: ::core::option::Option<export::Scope>,
     #[prost(oneof = "export::Mtls", tags = "12, 13")]
@@ -487,6 +490,17 @@ pub struct SharedPolicy {
     pub name: ::prost::alloc::string::String,
     /// The `spec` of the document, as JSON.
     #[prost(string, tag = "2")]
+    pub spec: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SharedRoute {
+    /// Such as `HTTPRoute`. Agents ignore unknown kinds.
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// The `spec` of the resource, as JSON.
+    #[prost(string, tag = "3")]
     pub spec: ::prost::alloc::string::String,
 }
 /// Failure or recovery of an export or a link.
@@ -892,6 +906,22 @@ pub struct Diagnostics {
     pub denials: ::prost::alloc::vec::Vec<Denial>,
     #[prost(message, repeated, tag = "6")]
     pub export_notes: ::prost::alloc::vec::Vec<ExportNote>,
+    /// The Services that should fail over under their own name.
+    #[prost(message, repeated, tag = "7")]
+    pub local_names: ::prost::alloc::vec::Vec<LocalName>,
+}
+/// Where the cluster.local name of a Service leads. Without the other fields, it has no endpoints.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LocalName {
+    #[prost(message, optional, tag = "1")]
+    pub service: ::core::option::Option<ServiceId>,
+    #[prost(bool, tag = "2")]
+    pub has_ready_pods: bool,
+    #[prost(bool, tag = "3")]
+    pub has_failed_over: bool,
+    /// Why the Service cannot fail over.
+    #[prost(string, tag = "4")]
+    pub obstacle: ::prost::alloc::string::String,
 }
 /// An authorization policy denies connections from one cluster to an exported service.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -100,13 +100,16 @@ impl State {
                 .recovery
                 .observe_endpoints(present.ready(), new.ready(), at),
         };
-        let stored = Export {
+        let mut stored = Export {
             first_seen,
             recovery,
             active: self.resolve_claim(new, changed),
             is_terminating: new.is_terminating && self.supports_claims(),
             ..new.clone()
         };
+        if !self.supports_claims() {
+            stored.routes.clear();
+        }
 
         let unchanged = present.is_some_and(|present| present.same_content(&stored));
         let exporters = self.exports.get_or_insert_with(&new.service, BTreeMap::new);

@@ -91,6 +91,11 @@ fn state_equals_that_of_release_0_4_until_all_servers_are_upgraded() {
     let mut machine = Machine::with_clusters(&["east", "west"]);
     let terminating = Export {
         is_terminating: true,
+        routes: vec![crate::export::SharedRoute {
+            kind: "HTTPRoute".to_owned(),
+            name: "db".to_owned(),
+            spec: "{}".to_owned(),
+        }],
         ..manual("west", 0)
     };
     machine.put(manual("east", 0));
@@ -108,5 +113,6 @@ fn state_equals_that_of_release_0_4_until_all_servers_are_upgraded() {
     machine.accept(UPGRADE);
     machine.put(terminating);
     assert!(stored(&machine, "west").is_terminating);
+    assert_eq!(stored(&machine, "west").routes.len(), 1);
     assert_eq!(stored(&machine, "west").active, Some(claim("east", 0)));
 }

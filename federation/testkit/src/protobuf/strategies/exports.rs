@@ -4,7 +4,7 @@ use federation_model::active_cluster::ActiveCluster;
 use federation_model::endpoint::TargetPort;
 use federation_model::endpoint_list::{EndpointClass, EndpointState, ListedEndpoint};
 use federation_model::export::{
-    InternalTrafficPolicy, Locality, Protocol, SessionAffinity, SharedPolicy,
+    InternalTrafficPolicy, Locality, Protocol, SessionAffinity, SharedPolicy, SharedRoute,
 };
 use federation_model::*;
 use proptest::collection::{btree_map, btree_set, vec};
@@ -235,6 +235,11 @@ pub fn export() -> impl Strategy<Value = Export> {
                     endpoints,
                     endpoint_list,
                     policies: vec![SharedPolicy {
+                        name: "a".to_owned(),
+                        spec: "{}".to_owned(),
+                    }],
+                    routes: vec![SharedRoute {
+                        kind: "HTTPRoute".to_owned(),
                         name: "a".to_owned(),
                         spec: "{}".to_owned(),
                     }],

@@ -4,7 +4,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use federation_health::FailureKind;
-use federation_health::diagnostics::{CaIssuer, PortMapping};
+use federation_health::diagnostics::{CaIssuer, LocalName, PortMapping};
 use federation_health::measurements::{
     AgentReplica, GatewayState, LinkSample, Measurements, ProxyState, RouteRule,
 };
@@ -206,6 +206,16 @@ fn diagnostics() -> Diagnostics {
             text: "has no pod".to_owned(),
             next_step: Some("add one".to_owned()),
         }],
+        local_names: [
+            ("demo/a".parse().unwrap(), LocalName::LocalPods),
+            ("demo/b".parse().unwrap(), LocalName::OtherClusters),
+            ("demo/c".parse().unwrap(), LocalName::Unavailable),
+            (
+                "demo/d".parse().unwrap(),
+                LocalName::Unsupported("it is headless".to_owned()),
+            ),
+        ]
+        .into(),
         ca_issuer: Some(CaIssuer {
             root: "O=lab".to_owned(),
             ..CaIssuer::default()
