@@ -64,6 +64,14 @@ imports:
   # Whether local clients connect directly to the local pods of all exports. Otherwise, only if a NetworkPolicy can select the pods.
   # Set it if you use the policies of a CNI, such as CiliumNetworkPolicy.
   direct: false
+  # The namespaces that the agent creates if another cluster exports a service of them, such as [shop, "team-*"]. It never deletes them.
+  createNamespaces: []
+
+exports:
+  # Which objects can start exports with the label isthmus.dev/export=true. namespaces: only namespaces. services: also single Services,
+  # so each user who may edit a Service can export it. off: none. auto: namespaces for a new installation, and off after an upgrade
+  # or with compatibilityVersion.
+  byLabel: auto
 
 # The site of the manual, for the links in alerts and dashboards. A published chart has its address.
 manualUrl: ""

@@ -24,6 +24,7 @@ PHASES = {
     "disruption": "crashes, rollouts, failed nodes and a CA rotation",
     "nat": "a cluster behind NAT, and a relay around a cut link",
     "global_dns": "one public name, spill-over and a rehearsed loss of a cluster",
+    "labels": "an unchanged application that fails over with two labels, and shared routes",
     "uninstall": "`isthmus uninstall`",
     "disaster": "the loss of the cluster with the only server, in a new lab",
     "compromise": "the runbook for stolen credentials, in a new lab",

@@ -9,10 +9,11 @@ NAME = r'"((?:[a-z]+\.)?isthmus\.dev/[\w-]+)"'
 # The names that users set. Each is a constant whose doc comment describes it.
 SECTIONS = {
     "Labels": [
+        "agent/objects/src/service_labels.rs",
         "agent/inject/src/manifest.rs",
         "agent/inject/src/ambient.rs",
         "agent/policy/src/access/policies.rs",
-        "agent/objects/src/istio/authorization_policy.rs",
+        "agent/objects/src/sharing.rs",
     ],
     "Annotations of a ServiceExport": ["agent/exports/src/derive/annotations.rs"],
     "Annotations of a Gateway": ["agent/translate/src/ingress/global/annotations.rs"],
@@ -64,6 +65,7 @@ WRITTEN = [
     ("isthmus.dev/fixed-replicas", "Deployment annotation", "The agent maintains the replica count of this gateway."),
     ("isthmus.dev/content", "Annotation", "The hash of the content that the agent has applied to the object."),
     ("isthmus.dev/direct", "Service and EndpointSlice label", "The import leads directly to local pods."),
+    ("isthmus.dev/failover-endpoints", "EndpointSlice label", "The Service of a user fails over through this slice."),
     ("isthmus.dev/address", "Lease annotation", "The address of the leading agent."),
     ("isthmus.dev/corefile", "CoreDNS pod annotation", "The hash of the configuration with which the pod started."),
     ("isthmus.dev/stub-domain", "kube-dns ConfigMap annotation", "The address that the agent has added to `stubDomains`."),

@@ -79,6 +79,7 @@ fn derive_export(
     facts: &ClusterFacts,
     last_valid: LastValid<'_>,
     counter: &mut PodCounter,
+    previous: Option<&Export>,
     now: UnixMillis,
 ) -> Result<DerivedExport, InvalidExport> {
     let ExportObjects {
@@ -157,7 +158,12 @@ fn derive_export(
     let capacity = capacity::effective(service_export, service, &export);
     export.capacity = capacity.clone().unwrap_or_default();
 
-    let warning = warnings::warning(&export, &facts.trust_domain, [tcp.unused, capacity.err()]);
+    let known = [
+        tcp.unused,
+        capacity.err(),
+        warnings::failover_label(service, &export),
+    ];
+    let warning = warnings::warning(&export, &facts.trust_domain, known);
 
     let mut export = LocalExport {
         backends: tcp.backends,
@@ -171,7 +177,9 @@ fn derive_export(
     };
 
     let pods = if facts.pod_vips {
-        pod_exports::split(&mut export, drained)
+        let versions = objects.published.as_deref().into_iter().chain(previous);
+        let earlier: Vec<_> = versions.flat_map(|it| &it.endpoints).collect();
+        pod_exports::split(&mut export, drained, &earlier)
     } else {
         PodExports::default()
     };

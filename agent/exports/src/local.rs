@@ -29,6 +29,9 @@ pub struct LocalView {
     pub invalid: BTreeMap<ServiceId, InvalidExport>,
     /// What does not work as the objects of valid exports say.
     pub warnings: BTreeMap<ServiceId, String>,
+    /// Which clients of other clusters do not follow the routes of an export. It is no problem of
+    /// the configuration, so it is only part of the export's status.
+    pub route_notes: BTreeMap<ServiceId, String>,
     /// The standbys whose annotation has the term of this other, active cluster.
     pub term_conflicts: BTreeMap<ServiceId, ActiveCluster>,
 }
@@ -45,6 +48,7 @@ impl LocalView {
             .cloned()
             .into_iter()
             .chain(unknown)
+            .chain(self.route_notes.get(service).cloned())
             .collect();
         if warnings.is_empty() {
             return None;

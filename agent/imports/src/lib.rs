@@ -38,7 +38,7 @@ use federation_model::{
 };
 
 pub use self::capacity::CapacityUse;
-use self::pod_access::{DirectEndpoints, PodAccess};
+use self::pod_access::{DirectEndpoints, PodAccess, RemoteTargets};
 pub use self::services::{ImportedService, imports};
 pub use paths::LocalPaths;
 pub use planner::ImportPlanner;
@@ -53,6 +53,7 @@ pub struct DesiredState {
     pub clusterset: Clusterset,
     /// The endpoints that derived Services list instead of the gateways.
     pub direct: DirectEndpoints,
+    pub remote: RemoteTargets,
     /// The imported services for which an exporter declares a capacity.
     pub capacities: BTreeMap<ServiceId, CapacityUse>,
     /// When to plan again without new input: a recovering cluster then gets more traffic.

@@ -126,6 +126,7 @@ impl ImportPlanner {
             dns: self.tables.dns(config.namespaces.as_ref()),
             clusterset,
             direct: self.tables.direct.clone(),
+            remote: self.tables.remote.clone(),
             capacities: self.tables.capacities.clone(),
             next_change_at: self.tables.next_change_at(),
         }

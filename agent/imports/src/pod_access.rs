@@ -5,7 +5,7 @@
 //! through them. So clients connect directly to the local pods of such a service, and the gateways
 //! forward them only to other clusters.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::num::NonZeroU16;
 use std::sync::Arc;
@@ -146,6 +146,32 @@ pub struct DirectEndpoint {
     pub hostname: Option<String>,
     /// Its own port for each port of the import that it serves. Empty for a headless import.
     pub ports: BTreeMap<(NonZeroU16, Protocol), NonZeroU16>,
+}
+
+/// What each import offers to a local Service that fails over under its own name.
+pub type RemoteTargets = SharedMap<ServiceId, Arc<RemotePorts>>;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct RemotePorts {
+    /// The ports for which the gateways have a target in another cluster.
+    pub served: BTreeSet<(NonZeroU16, Protocol)>,
+    /// Whether the service has one active cluster.
+    pub is_manual: bool,
+}
+
+pub(crate) fn remote_ports<'a>(
+    local: &ClusterId,
+    ports: impl Iterator<Item = (Protocol, &'a (ServicePortId, Arc<ImportedPort>))>,
+) -> RemotePorts {
+    let mut remote = RemotePorts::default();
+    for (protocol, (id, import)) in ports {
+        let mut targets = import.by_gateway.iter().flat_map(|it| &it.endpoints);
+        if targets.any(|target| target.cluster != *local) {
+            remote.served.insert((id.port, protocol));
+        }
+        remote.is_manual |= import.is_manual;
+    }
+    remote
 }
 
 /// The local pods, with the ports for which the local cluster has the first priority.

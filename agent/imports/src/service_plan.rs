@@ -12,7 +12,7 @@ use federation_model::{ExportKind, ServiceId, UnixMillis};
 use super::context::PlanContext;
 use super::dns;
 use super::service::{ServiceInputs, VisibleService};
-use crate::pod_access::{self, AddressMode, DirectEndpoint, LocalPath};
+use crate::pod_access::{self, AddressMode, DirectEndpoint, LocalPath, RemotePorts};
 use crate::{CapacityUse, exported_ports, imported_ports};
 
 /// What one service adds to the desired state.
@@ -20,6 +20,7 @@ use crate::{CapacityUse, exported_ports, imported_ports};
 pub(crate) struct ServicePlan {
     pub(crate) dns: Option<Arc<DnsService>>,
     pub(crate) direct: Option<Arc<[DirectEndpoint]>>,
+    pub(crate) remote: Option<Arc<RemotePorts>>,
     pub(crate) exports: Vec<(ServicePortId, ExportedPort)>,
     pub(crate) imports: Vec<(ServicePortId, Arc<ImportedPort>)>,
     pub(crate) udp_exports: Vec<(ServicePortId, ExportedPort)>,
@@ -52,21 +53,22 @@ impl ServicePlan {
 
         let dns = dns::records(&service, context).map(Arc::new);
 
+        let ports = repeat(Protocol::Tcp)
+            .zip(&imports)
+            .chain(repeat(Protocol::Udp).zip(&udp_imports));
+        let remote = pod_access::remote_ports(&context.cluster, ports.clone());
+
         let direct = match service.import.kind {
             ExportKind::Headless if context.address_mode == AddressMode::Vip => None,
             ExportKind::Headless => dns.as_deref().and_then(pod_access::headless_endpoints),
             ExportKind::ClusterSetIp if service.access.local_path == LocalPath::Gateway => None,
-            ExportKind::ClusterSetIp => {
-                let ports = repeat(Protocol::Tcp)
-                    .zip(&imports)
-                    .chain(repeat(Protocol::Udp).zip(&udp_imports));
-                Some(pod_access::preferred_pods(&context.cluster, ports))
-            }
+            ExportKind::ClusterSetIp => Some(pod_access::preferred_pods(&context.cluster, ports)),
         };
 
         Self {
             dns,
             direct,
+            remote: Some(Arc::new(remote)),
             exports: exported_ports::routes(&service, Protocol::Tcp, context),
             imports,
             udp_exports: exported_ports::routes(&service, Protocol::Udp, context),

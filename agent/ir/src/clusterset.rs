@@ -70,6 +70,8 @@ pub struct ImportedPort {
     /// they would bypass NetworkPolicies.
     pub is_direct: bool,
     pub local_rank: LocalRank,
+    /// Whether the service has one active cluster.
+    pub is_manual: bool,
     /// Whether the service fails over manually, and the local cluster is its active cluster.
     pub is_active: bool,
 }
@@ -116,6 +118,7 @@ impl ImportedPort {
             impaired: BTreeSet::new(),
             is_direct: false,
             local_rank: LocalRank::First,
+            is_manual: false,
             is_active: false,
         }
     }

@@ -12,8 +12,8 @@ use kube::api::PostParams;
 use kube::{Api, Client};
 
 use self::Scope::{
-    Cluster, DnsOperator, DnsRestart, Ingress, KubeSystem, OwnNamespace, Replicas, Secrets,
-    Sidecars, Validation,
+    Cluster, DnsOperator, DnsRestart, ExportByLabel, Ingress, KubeSystem, NewNamespaces,
+    OwnNamespace, Replicas, Secrets, Sidecars, Validation,
 };
 pub use self::rules::RULES;
 use crate::connect::ApiServerError;
@@ -62,6 +62,10 @@ pub enum Scope {
     /// In all namespaces, if Gateways or DestinationRules can name Secrets: a rule in the
     /// ClusterRole of that feature.
     Secrets,
+    /// In all namespaces, if labels start exports: a rule in the agent's ClusterRole.
+    ExportByLabel,
+    /// Outside of namespaces, if the agent creates the namespaces of imports: a rule in that role.
+    NewNamespaces,
 }
 
 /// The Secret with the agent's identity.
@@ -117,9 +121,8 @@ impl std::fmt::Display for Rule {
         }
 
         let place = match self.scope {
-            Cluster | Validation | Sidecars | Ingress | Secrets | DnsOperator => {
-                "the whole cluster"
-            }
+            ExportByLabel | NewNamespaces | Cluster | Validation | Sidecars | Ingress | Secrets
+            | DnsOperator => "the whole cluster",
             OwnNamespace | Replicas => "the agent's namespace",
             KubeSystem | DnsRestart => "kube-system",
         };
@@ -148,7 +151,7 @@ pub async fn missing_permissions(
     let applies = |scope: Scope| match scope {
         Cluster | OwnNamespace => true,
         Replicas | KubeSystem | DnsRestart | DnsOperator | Validation | Sidecars | Ingress
-        | Secrets => optional.contains(&scope),
+        | Secrets | ExportByLabel | NewNamespaces => optional.contains(&scope),
     };
 
     let rules = RULES.iter().filter(|rule| applies(rule.scope));
@@ -184,7 +187,8 @@ async fn is_allowed(
     };
 
     let namespace = match rule.scope {
-        Cluster | Validation | Sidecars | Ingress | Secrets | DnsOperator => None,
+        Cluster | Validation | Sidecars | Ingress | Secrets | DnsOperator | ExportByLabel
+        | NewNamespaces => None,
         OwnNamespace | Replicas => Some(own.to_string()),
         KubeSystem | DnsRestart => Some("kube-system".to_owned()),
     };

@@ -29,6 +29,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use agent_objects::ClusterDomain;
+use agent_objects::service_labels::LabelSettings;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
 use federation_model::ServiceId;
@@ -59,6 +60,7 @@ pub struct SourceOptions {
     /// Whether sidecars need all Services and the pods with a sidecar.
     pub sidecars: bool,
     pub cluster_domain: ClusterDomain,
+    pub labels: LabelSettings,
     /// The file of the snapshot.
     pub snapshot: PathBuf,
 }
@@ -113,16 +115,7 @@ impl KubernetesSource {
         let (senders, feeds) = FeedSenders::new();
         let status = SourceStatus::default();
         let metrics = Metrics::register(registry);
-        let gateway_service = options.gateway_service.clone();
-
-        let publisher = Publisher::new(
-            gateway_service,
-            options.sidecars,
-            snapshot,
-            senders,
-            status.clone(),
-            metrics,
-        );
+        let publisher = Publisher::new(&options, snapshot, senders, status.clone(), metrics);
 
         Ok((
             Self {

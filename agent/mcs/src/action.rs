@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use federation_model::ServiceId;
+use federation_model::{Namespace, ServiceId};
 
 use super::content::{Condition, DerivedContent, ImportContent, ImportStatus, SliceContent};
 use super::observed::ObjectName;
@@ -44,6 +44,15 @@ pub enum Action {
         owner: Owner,
         content: SliceContent,
     },
+    /// Creates the ServiceExport of a labeled Service. It fails if the export exists.
+    CreateExport {
+        /// Namespace and name.
+        id: ServiceId,
+        /// The uid of the Service, which owns the export.
+        service_uid: String,
+    },
+    /// Creates the namespace of an import. It fails if the namespace exists.
+    CreateNamespace(Namespace),
     /// Updates the conditions of a ServiceExport.
     ApplyExportStatus {
         /// Namespace and name.
@@ -98,7 +107,10 @@ impl Action {
                 Object::Derived(name.clone())
             }
             Self::ApplySlice { name, .. } => Object::Slice(name.clone()),
-            Self::ApplyExportStatus { id, .. } => Object::Export(id.clone()),
+            Self::CreateExport { id, .. } | Self::ApplyExportStatus { id, .. } => {
+                Object::Export(id.clone())
+            }
+            Self::CreateNamespace(name) => Object::Namespace(name.clone()),
             Self::ApplyProperty { name, .. } => Object::Property(name.clone()),
             Self::Delete { object, .. } => object.clone(),
         }
@@ -108,7 +120,7 @@ impl Action {
 /// An object that the controller writes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Object {
-    /// A ServiceExport. Only its status is written, and it is never deleted.
+    /// A ServiceExport. Of a handwritten one, only the status is written.
     Export(ServiceId),
     /// A ServiceImport.
     Import(ServiceId),
@@ -118,6 +130,8 @@ pub enum Object {
     Slice(ObjectName),
     /// A ClusterProperty.
     Property(String),
+    /// A namespace. It is never changed or deleted.
+    Namespace(Namespace),
 }
 
 impl fmt::Display for Object {
@@ -129,6 +143,7 @@ impl fmt::Display for Object {
             Self::Derived(name) => write!(f, "Service {}/{}", name.namespace, name.name),
             Self::Slice(name) => write!(f, "EndpointSlice {}/{}", name.namespace, name.name),
             Self::Property(name) => write!(f, "ClusterProperty {name}"),
+            Self::Namespace(name) => write!(f, "Namespace {name}"),
         }
     }
 }

@@ -49,8 +49,7 @@ pub struct DerivedContent {
     pub import: ServiceId,
     /// Which addresses it has.
     pub kind: DerivedKind,
-    /// TCP and UDP ports, sorted by number; none for a headless Service. They are named after their
-    /// number, because the import may have a port without a name.
+    /// TCP and UDP ports, sorted by number; none for a headless Service. Each has a name.
     pub ports: Vec<ServicePort>,
     /// Whether its EndpointSlices list the local pods while these are the preferred endpoints.
     pub is_direct: bool,
@@ -101,6 +100,8 @@ pub enum SliceRole {
         /// The name of the derived Service.
         service: String,
     },
+    /// The local gateways behind a Service of a user, while that Service has failed over.
+    Failover { service: ServiceId },
     /// The endpoints of one service in one cluster, as defined by KEP-1645 (labels
     /// `multicluster.kubernetes.io/service-name` and `multicluster.kubernetes.io/source-cluster`).
     Mcs {

@@ -8,15 +8,19 @@ mod conflict;
 mod derived;
 mod derived_slices;
 mod exports;
+mod failover;
 mod imports;
+mod namespaces;
 mod properties;
 mod services;
 mod slices;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use federation_model::ServiceId;
+use federation_model::{Namespace, ServiceId};
 
+pub use self::failover::FailoverState;
+pub use self::namespaces::NamespacePattern;
 use super::action::Object;
 use super::catalog::Freshness;
 use super::content::{
@@ -45,6 +49,10 @@ pub struct DesiredObjects {
     pub export_conditions: BTreeMap<ServiceId, Vec<Condition>>,
     /// Values of the ClusterProperties, by name.
     pub properties: BTreeMap<String, String>,
+    /// The namespaces of imports that do not exist, and that the agent may create.
+    pub missing_namespaces: BTreeSet<Namespace>,
+    /// The imported services whose local Service should fail over under its own name.
+    pub failover_states: BTreeMap<ServiceId, FailoverState>,
 }
 
 impl DesiredObjects {
@@ -53,7 +61,9 @@ impl DesiredObjects {
         let import = match object {
             Object::Derived(name) => self.derived.get(name).map(|derived| &derived.import),
             Object::Slice(name) => self.slices.get(name).map(|slice| &slice.import),
-            Object::Export(_) | Object::Import(_) | Object::Property(_) => None,
+            Object::Export(_) | Object::Import(_) | Object::Property(_) | Object::Namespace(_) => {
+                None
+            }
         };
 
         let ready = import
@@ -114,10 +124,16 @@ pub fn desired_objects(input: &Input, observed: &ObservedObjects) -> DesiredObje
 
     let gateways = slices::gateways(input, observed);
 
-    for service in services
-        .iter()
-        .filter(|service| observed.namespaces.contains(&service.id.namespace))
-    {
+    for service in &services {
+        let namespace = &service.id.namespace;
+        if !observed.namespaces.contains(namespace) {
+            let mut patterns = input.creatable_namespaces.iter();
+            if patterns.any(|pattern| pattern.matches(namespace)) {
+                desired.missing_namespaces.insert(namespace.clone());
+            }
+            continue;
+        }
+
         let import = imports::import(service, input, &observed.capabilities);
 
         // Objects that belong to another controller's ServiceImport are left to that controller.
@@ -138,6 +154,7 @@ pub fn desired_objects(input: &Input, observed: &ObservedObjects) -> DesiredObje
                 input,
                 &gateways,
             );
+            failover::add(&mut desired, service.id, input, observed, &gateways);
         }
 
         desired.imports.insert(service.id.clone(), import);

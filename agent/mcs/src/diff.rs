@@ -7,6 +7,7 @@
 mod dependants;
 mod exports;
 mod imports;
+mod labeled;
 mod obsolete;
 
 use std::collections::BTreeMap;
@@ -22,7 +23,7 @@ use super::observed::{ObservedObject, ObservedObjects};
 ///
 /// Nothing is created or deleted before `observed` is complete, since an object may exist that was
 /// not listed yet. Before `desired` is confirmed, existing objects are neither deleted nor changed,
-/// apart from the gateways, pods and NetworkPolicies, which this cluster knows by itself.
+/// apart from the gateways, pods, labels and NetworkPolicies, which this cluster knows by itself.
 pub fn diff(desired: &DesiredObjects, observed: &ObservedObjects) -> Vec<Action> {
     let mut actions = Vec::new();
     let mut deletions = Vec::new();
@@ -31,11 +32,19 @@ pub fn diff(desired: &DesiredObjects, observed: &ObservedObjects) -> Vec<Action>
     exports::actions(desired, observed, &mut actions);
     property_actions(desired, observed, &mut actions);
 
-    if desired.confirmed && observed.complete {
+    if !observed.complete {
+        return actions;
+    }
+
+    labeled::export_actions(observed, &mut actions);
+    if desired.confirmed {
+        let namespaces = desired.missing_namespaces.iter().cloned();
+        actions.extend(namespaces.map(Action::CreateNamespace));
         obsolete::actions(desired, observed, &mut actions);
         actions.append(&mut deletions);
-    } else if observed.complete {
+    } else {
         dependants::obsolete_pods(desired, observed, &mut actions);
+        labeled::obsolete_slices(desired, observed, &mut actions);
     }
 
     actions

@@ -214,10 +214,12 @@ fn served_by_gateways<'a>(
                 .content
                 .as_ref()?;
 
-            let is_intact = derived
-                .ports
-                .iter()
-                .all(|port| names::derived_port_name(port) == port.name);
+            // After a rename, the names in the slice can belong to other ports.
+            let imported = imported_ports(&derived.import, observed).unwrap_or_default();
+            let is_intact = derived.ports.iter().all(|port| {
+                let is_same = |it: &ServicePort| it.port == port.port && it.name == port.name;
+                names::numbered_port_name(port) == port.name || imported.iter().any(is_same)
+            });
 
             if is_intact {
                 Some((&derived.import, &derived.ports))
@@ -225,22 +227,18 @@ fn served_by_gateways<'a>(
                 None
             }
         }
-        SliceRole::Mcs { service, .. } => {
-            let spec = observed
-                .imports
-                .get(service)?
-                .content
-                .as_ref()?
-                .spec
-                .as_ref()?;
+        SliceRole::Mcs { service, .. } => Some((service, imported_ports(service, observed)?)),
+        SliceRole::Direct { .. } | SliceRole::Failover { .. } => None,
+    }
+}
 
-            if spec.kind == ExportKind::ClusterSetIp {
-                Some((service, &spec.ports))
-            } else {
-                None
-            }
-        }
-        SliceRole::Direct { .. } => None,
+/// The ports of a ServiceImport that is not headless.
+fn imported_ports<'a>(id: &ServiceId, observed: &'a ObservedObjects) -> Option<&'a [ServicePort]> {
+    let spec = observed.imports.get(id)?.content.as_ref()?.spec.as_ref()?;
+    if spec.kind == ExportKind::ClusterSetIp {
+        Some(&spec.ports)
+    } else {
+        None
     }
 }
 

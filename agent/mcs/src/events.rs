@@ -3,6 +3,7 @@
 
 use super::action::Object;
 use super::content::{Condition, ConditionKind, ConditionStatus};
+use super::desired::FailoverState;
 
 /// Maximum length of an Event's message in bytes (events.k8s.io/v1, `note`).
 const MAX_MESSAGE: usize = 1_024;
@@ -96,13 +97,51 @@ fn valid_reason(reason: &str) -> &'static str {
     }
 }
 
+/// The Event of a Service whose failover has a new state. `before` is `None` for a new label or
+/// import.
+pub fn failover_event(before: Option<FailoverState>, after: FailoverState) -> EventContent {
+    let (kind, reason, message) = match (before, after) {
+        (None | Some(FailoverState::Unsupported(_)), FailoverState::LocalPods) => (
+            EventKind::Normal,
+            "FailoverEnabled",
+            "The Service fails over to other clusters when no local pod is ready. Drains, fences \
+             and weights do not move clients without a proxy away from ready local pods."
+                .to_owned(),
+        ),
+        (_, FailoverState::LocalPods) => (
+            EventKind::Normal,
+            "FailedBack",
+            "A local pod is ready, so new connections stay in this cluster.".to_owned(),
+        ),
+        (_, FailoverState::OtherClusters) => (
+            EventKind::Normal,
+            "FailedOver",
+            "No local pod is ready, so new connections go to other clusters.".to_owned(),
+        ),
+        (_, FailoverState::Unavailable) => (
+            EventKind::Warning,
+            "NoFailoverTarget",
+            "No local pod is ready, and no other cluster can take the connections.".to_owned(),
+        ),
+        (_, FailoverState::Unsupported(obstacle)) => (
+            EventKind::Warning,
+            "FailoverUnsupported",
+            format!("The Service does not fail over under its own name, because {obstacle}."),
+        ),
+    };
+
+    EventContent {
+        kind,
+        reason,
+        message,
+    }
+}
+
 /// The Event of an object that this controller would write but does not manage.
 pub fn unmanaged_event(object: &Object) -> EventContent {
     let label = match object {
         Object::Slice(_) => "endpointslice.kubernetes.io/managed-by: isthmus.dev",
-        Object::Export(_) | Object::Import(_) | Object::Derived(_) | Object::Property(_) => {
-            "app.kubernetes.io/managed-by: isthmus"
-        }
+        _ => "app.kubernetes.io/managed-by: isthmus",
     };
 
     let message = format!(

@@ -7,10 +7,11 @@ use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
 use agent_imports::PlanConfig;
-use agent_imports::pod_access::{DirectEndpoints, LocalPath, ServiceAccess};
+use agent_imports::pod_access::{DirectEndpoints, LocalPath, RemoteTargets, ServiceAccess};
 use federation_model::{IpFamily, ServiceId, TrustDomain};
 
 use super::catalog::ClustersetCatalog;
+use super::desired::NamespacePattern;
 
 /// The state of the federation and of this cluster.
 #[derive(Debug, Clone)]
@@ -31,6 +32,9 @@ pub struct Input {
     pub listen_ports: Arc<BTreeMap<ServicePortId, NonZeroU16>>,
     /// The endpoints that derived Services list instead of the gateways.
     pub direct: Arc<DirectEndpoints>,
+    pub remote: Arc<RemoteTargets>,
+    /// The namespaces that the controller creates if an import needs them.
+    pub creatable_namespaces: Arc<[NamespacePattern]>,
 }
 
 impl Input {

@@ -1,7 +1,8 @@
 //! The multi-cluster Services controller: which objects this cluster's API server should hold, and
 //! the writes that are missing. The objects are those of KEP-1645 (ServiceImports and
 //! EndpointSlices, conditions of ServiceExports) and KEP-2149 (ClusterProperties), and derived
-//! Services, through which pods without a proxy reach an import.
+//! Services, through which pods without a proxy reach an import. [`labeled`] Services of users get
+//! a ServiceExport, and an EndpointSlice for their failover.
 //!
 //! Desired and observed objects are compared as the types in [`content`], which have only the
 //! fields that this controller writes. Defaults and fields of other managers therefore cause no
@@ -24,8 +25,10 @@ pub mod diff;
 pub mod egress_ports;
 pub mod events;
 pub mod input;
+pub mod labeled;
 pub mod metadata;
 pub mod names;
+mod new_exports;
 pub mod observed;
 pub mod parse;
 mod pruned_imports;
@@ -35,11 +38,12 @@ pub mod testing;
 pub use absent_pods::AbsentPods;
 pub use action::{Action, Object};
 pub use catalog::{CatalogBuilder, ClustersetCatalog, Freshness};
-pub use desired::{DesiredObjects, desired_objects};
+pub use desired::{DesiredObjects, FailoverState, NamespacePattern, desired_objects};
 pub use diff::{diff, unmanaged_objects};
 pub use egress_ports::{EgressPorts, PortRange};
 pub use events::{EventContent, export_events};
 pub use input::Input;
+pub use new_exports::NewExports;
 pub use observed::ObservedObjects;
 pub use pruned_imports::PrunedImports;
 

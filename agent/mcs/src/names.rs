@@ -31,6 +31,8 @@ pub const CONTENT_HASH: &str = "isthmus.dev/content";
 /// The label of a derived Service whose EndpointSlices list the preferred local pods, and of the
 /// EndpointSlices without gateways.
 pub const DIRECT: &str = "isthmus.dev/direct";
+/// The label of the EndpointSlices that the controller adds to the Services of users.
+pub const FAILOVER_ENDPOINTS: &str = "isthmus.dev/failover-endpoints";
 /// The end of a [`readable_name`].
 pub const READABLE_SUFFIX: &str = "-clusterset";
 /// Prefix of isthmus' own annotations.
@@ -73,8 +75,8 @@ pub fn derived_name(import: &ServiceId) -> ObjectName {
     }
 }
 
-/// The name of a port of a derived Service, such as `p80`, or `p53-udp`.
-pub fn derived_port_name(port: &ServicePort) -> Option<PortName> {
+/// A name for a port that is always free, such as `p80`, or `p53-udp`.
+pub fn numbered_port_name(port: &ServicePort) -> Option<PortName> {
     let suffix = if port.protocol == Protocol::Udp {
         "-udp"
     } else {
@@ -87,6 +89,13 @@ pub fn derived_port_name(port: &ServicePort) -> Option<PortName> {
 /// so on appended to further ones.
 pub fn derived_slice_name(import: &ServiceId, family: IpFamily, index: usize) -> ObjectName {
     slice_name(import, &derived_name(import).name, family, index)
+}
+
+/// The EndpointSlice through which a Service fails over: `<service>-failover-<hash>-v4`.
+pub fn failover_slice_name(service: &ServiceId, family: IpFamily) -> ObjectName {
+    let hash = hash(&[service.namespace.as_str(), "/", service.name.as_str()]);
+    let prefix = format!("{}-failover-{hash}", service.name);
+    slice_name(service, &prefix, family, 0)
 }
 
 /// The EndpointSlice with what `source` exports of `import`: `<service>-<cluster>-<hash>-v4`, with

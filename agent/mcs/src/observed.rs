@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use federation_model::{Namespace, ServiceId};
+use federation_model::{Namespace, ServiceId, SharedMap};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::content::{Condition, DerivedContent, ImportContent, ImportStatus, SliceContent};
+use super::labeled::LabeledService;
 
 /// The objects that this controller reads or writes. Unchanged objects are shared between
 /// successive values, so that a copy is cheap.
@@ -19,6 +20,10 @@ pub struct ObservedObjects {
     pub capabilities: Capabilities,
     /// Namespaces that are not terminating.
     pub namespaces: BTreeSet<Namespace>,
+    /// The Services of users to which a label of Isthmus applies.
+    pub labeled: SharedMap<ServiceId, Arc<LabeledService>>,
+    /// Whether labels start and end exports: the feature is on, and the labels can be read.
+    pub exports_by_label: bool,
     /// All ServiceExports, with their conditions of the types that this controller sets, sorted by
     /// type.
     pub exports: BTreeMap<ServiceId, Arc<ObservedObject<Vec<ObservedCondition>>>>,

@@ -10,12 +10,13 @@ mod import;
 mod property;
 mod slice;
 
+use federation_model::Namespace;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Map, Value, json};
 
 use super::action::{Action, Object, Owner};
 use super::crd;
-use super::names::CONTENT_HASH;
+use super::names::{CONTENT_HASH, MANAGED_BY, MANAGED_BY_VALUE};
 use super::observed::{McsVersion, ObjectName, ObservedObjects};
 
 pub use derived::derived_hash;
@@ -82,6 +83,10 @@ pub fn render(action: &Action, observed: &ObservedObjects, now: &Time) -> Option
                 export::status(capabilities.exports?, id, conditions, existing, now),
             )
         }
+        Action::CreateExport { id, service_uid } => {
+            (false, export::body(capabilities.exports?, id, service_uid))
+        }
+        Action::CreateNamespace(name) => (false, namespace_body(name)),
         Action::ApplyProperty { name, value } => (false, property::body(name, value)),
         Action::Delete { .. } => return None,
     };
@@ -90,6 +95,14 @@ pub fn render(action: &Action, observed: &ObservedObjects, now: &Time) -> Option
         object: action.object(),
         status,
         body,
+    })
+}
+
+fn namespace_body(name: &Namespace) -> Value {
+    json!({
+        "apiVersion": "v1",
+        "kind": "Namespace",
+        "metadata": { "name": name, "labels": { MANAGED_BY: MANAGED_BY_VALUE } },
     })
 }
 

@@ -5,3 +5,4 @@ mod controller;
 pub(crate) mod fixture;
 mod golden;
 mod invariants;
+mod labels;

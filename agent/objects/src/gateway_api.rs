@@ -24,12 +24,15 @@ mod stream_route;
 #[cfg(test)]
 mod tests;
 
+use std::sync::Arc;
+
 use agent_policy::{Hostname, HttpRoutes, HttpRule, Order};
 use federation_model::Namespace;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::list::List;
+use crate::sharing::shared_spec;
 use crate::{Document, FieldPath, Finding, Kind, Resource, Verdict};
 pub use backend_tls_policy::BackendTlsPolicy;
 pub use gateway::Gateway;
@@ -58,6 +61,9 @@ pub struct HttpRoute {
     /// The hosts that clients of Gateways request; empty: all.
     #[serde(default)]
     pub hostnames: Vec<Hostname>,
+    /// Its `spec` as JSON, if it also applies in other clusters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shared: Option<Arc<str>>,
 }
 
 /// A valid GRPCRoute.
@@ -74,6 +80,9 @@ pub struct GrpcRoute {
     /// The hosts that clients of Gateways request; empty: all.
     #[serde(default)]
     pub hostnames: Vec<Hostname>,
+    /// Its `spec` as JSON, if it also applies in other clusters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shared: Option<Arc<str>>,
 }
 
 #[derive(Deserialize)]
@@ -167,6 +176,7 @@ fn decode<R: Rule>(document: &Document<'_>) -> Result<HttpRoute, Finding> {
         gateways,
         service_entries,
         hostnames,
+        shared: shared_spec(document)?,
     })
 }
 
@@ -235,6 +245,7 @@ impl Kind for GrpcRoute {
             gateways,
             service_entries,
             hostnames,
+            shared,
         } = decode::<rules::GrpcRouteRule>(document)?;
 
         Ok(Self {
@@ -242,6 +253,7 @@ impl Kind for GrpcRoute {
             gateways,
             service_entries,
             hostnames,
+            shared,
         })
     }
 }

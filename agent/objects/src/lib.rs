@@ -83,6 +83,8 @@ mod resource;
 mod serialize;
 mod service;
 mod service_export;
+pub mod service_labels;
+pub mod sharing;
 pub mod source_state;
 mod traffic_override;
 

@@ -145,7 +145,10 @@ fn check_value(place: Place, key: &str, value: &str) -> Option<Finding> {
         return None;
     }
 
-    let message = format!("{:?} is neither {}", short(value), values.join(" nor "));
+    let message = match values {
+        [only] => format!("{:?} is not {only}, the only possible value", short(value)),
+        _ => format!("{:?} is neither {}", short(value), values.join(" nor ")),
+    };
     Some(Finding::new(place.field(key), message))
 }
 

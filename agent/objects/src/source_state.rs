@@ -95,6 +95,22 @@ pub enum Severity {
 }
 
 impl Problem {
+    /// A label or an annotation that has no effect.
+    pub fn ignored_metadata(
+        kind: &'static Resource,
+        key: ObjectKey,
+        finding: crate::Finding,
+    ) -> Self {
+        Self::in_field(
+            Severity::Warning,
+            Reason::MetadataIgnored,
+            kind,
+            key,
+            finding.field,
+            finding.message,
+        )
+    }
+
     /// Whether a security policy is not enforced as written.
     pub fn concerns_security(&self) -> bool {
         matches!(&self.object, Some(Subject::Object(kind, _)) if crate::is_security_policy(kind))

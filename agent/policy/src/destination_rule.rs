@@ -1,6 +1,7 @@
 //! How clients use the endpoints of a service.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use federation_model::failover_inputs::CLUSTER_LABEL;
@@ -30,6 +31,9 @@ pub struct DestinationRule {
     pub subsets: BTreeMap<String, Subset>,
     /// When the resource was created, in RFC 3339. Older ones take precedence.
     pub created: String,
+    /// Its `spec` as JSON, if it also applies in other clusters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shared: Option<Arc<str>>,
 }
 
 /// The services of a [`DestinationRule`].

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use agent_data_plane::ServicePortId;
 use agent_ir::{Catalog, CatalogEntry, ClientHashing, ImportServices, Imports};
 use agent_policy::{Client, DestinationRules, Domain, Routing, RuleEntry, external_host};
-use federation_model::Namespace;
+use federation_model::{Namespace, ServiceId};
 
 use super::MeshSettings;
 use crate::cluster::MeshObjects;
@@ -54,23 +54,9 @@ pub(crate) fn catalog(
             &[&id.namespace],
         );
 
-        let is_imported = |port: &_| {
-            imports.contains_key(&ServicePortId {
-                service: id.clone(),
-                port: *port,
-            })
-        };
-
-        let is_balanced = || {
-            !entry.addresses.is_empty()
-                && mesh
-                    .services
-                    .get(id)
-                    .is_some_and(|service| !service.node_local)
-        };
-
-        entry.spans_clusters |=
-            settings.cluster_local_failover && is_balanced() && entry.tcp.keys().any(is_imported);
+        if *domain == Domain::Cluster {
+            entry.spans_clusters = fails_over(id, mesh, imports, settings);
+        }
     }
 
     for (id, hosts) in &routing.external {
@@ -93,6 +79,35 @@ pub(crate) fn catalog(
         cluster_domain: settings.cluster_domain.clone(),
         import_services,
     }
+}
+
+/// Whether the `cluster.local` name of a Service also reaches other clusters.
+pub(crate) fn fails_over(
+    id: &ServiceId,
+    mesh: &MeshObjects,
+    imports: &Imports,
+    settings: &MeshSettings,
+) -> bool {
+    let Some(service) = mesh.services.get(id) else {
+        return false;
+    };
+    if service.addresses.is_empty() || service.node_local {
+        return false;
+    }
+
+    let import = service.ports.iter().find_map(|port| {
+        imports.get(&ServicePortId {
+            service: id.clone(),
+            port: port.port,
+        })
+    });
+    let Some(import) = import else {
+        return false;
+    };
+
+    // The label means the same with and without a proxy; see `Obstacle::ManualFailover`.
+    let is_excluded = import.is_manual && !service.selector.is_empty();
+    settings.cluster_local_failover || (service.has_failover_label && !is_excluded)
 }
 
 /// Adds the subsets of all clients. Only the rule for all clients sets the keys for consistent

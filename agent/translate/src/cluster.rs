@@ -11,6 +11,7 @@ use agent_inject::ProxyUser;
 use agent_inject::gateway::MANAGED_LABEL;
 use agent_inject::istio::Topology;
 use agent_ir::{PodNetwork, TopologyHints};
+use agent_objects::service_labels::{LabelSettings, Labels};
 use agent_objects::{LocalObjects, ObjectKey, Resource, RouteObject, Slices, Table};
 use federation_model::export::{Protocol, SessionAffinity};
 use federation_model::{AppProtocol, Namespace, PortName, ServiceId, ServicePort, SharedMap, Zone};
@@ -105,9 +106,11 @@ impl MeshObjects {
                 .collect();
 
             let slices = objects.slices.get(id).cloned().unwrap_or_default();
-            let service = MeshService::new(service, addresses, &slices)
+            let labels = LabelSettings::default().decide(id, service, Labels::default());
+            let mut service = MeshService::new(service, addresses, &slices)
                 .transpose()?
                 .unwrap_or_default();
+            service.has_failover_label = labels.failover == Some(Ok(()));
             Some((id.clone(), Arc::new(service)))
         });
 
@@ -168,6 +171,8 @@ pub struct MeshService {
     pub affinity_seconds: Option<NonZeroU32>,
     /// Whether clients use only endpoints on their own node (`internalTrafficPolicy: Local`).
     pub node_local: bool,
+    /// Whether `isthmus.dev/cluster-local=failover` applies to it.
+    pub has_failover_label: bool,
     /// The endpoints that clients prefer (`trafficDistribution`, or topology aware routing).
     pub hints: TopologyHints,
     /// Its TCP ports whose name or `appProtocol` begins with `grpc-web`.
@@ -268,6 +273,7 @@ impl MeshService {
                 .ok()
                 .and_then(SessionAffinity::timeout_seconds),
             node_local,
+            has_failover_label: false,
             hints: topology::hints(slices),
             grpc_web: all
                 .iter()

@@ -18,6 +18,7 @@ use crate::Translator;
 use crate::cluster::MeshObjects;
 use crate::cluster::endpoints::ignored_endpoints_message;
 use crate::routing::destination_rules;
+use crate::routing::shared::share_routes;
 use crate::security::shared::share_policies;
 
 /// The inputs of a translation that exist before the imports are planned.
@@ -85,12 +86,13 @@ impl Translator {
         }
 
         share_policies(view, objects);
+        share_routes(view, objects);
         authorization::add_gateway_access(view, objects, &policies, &workloads);
     }
 }
 
 /// Adds a warning to those of an export, once.
-fn warn(warnings: &mut String, warning: &str) {
+pub(crate) fn warn(warnings: &mut String, warning: &str) {
     if warnings.contains(warning) {
         return;
     }

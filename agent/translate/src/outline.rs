@@ -170,10 +170,15 @@ fn service_outline(service: &MeshService, gateways: &KeySet<IpAddr>) -> MeshServ
     outline
 }
 
-fn import_outline(ImportedPort { port, .. }: &ImportedPort) -> ImportedPort {
-    ImportedPort::new(PortEndpoints {
-        vip: port.vip.clone(),
-        sticky: port.sticky,
-        ..PortEndpoints::new(port.app, Vec::new())
-    })
+fn import_outline(import: &ImportedPort) -> ImportedPort {
+    let port = PortEndpoints {
+        vip: import.port.vip.clone(),
+        sticky: import.port.sticky,
+        ..PortEndpoints::new(import.port.app, Vec::new())
+    };
+
+    ImportedPort {
+        is_manual: import.is_manual,
+        ..ImportedPort::new(port)
+    }
 }

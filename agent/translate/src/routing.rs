@@ -9,6 +9,7 @@ pub(crate) mod import_services;
 pub(crate) mod quota;
 pub(crate) mod scope;
 pub mod service_entries;
+pub(crate) mod shared;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

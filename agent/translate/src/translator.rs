@@ -14,7 +14,7 @@ use agent_objects::source_state::Problem;
 use agent_objects::{LocalObjects, ObjectKey, Table};
 use agent_policy::telemetry::Providers;
 use agent_policy::{AuthorizationPolicy, ByNamespace, DestinationRule, DestinationRules, Routing};
-use federation_model::{SharedMap, TrustDomain};
+use federation_model::{ClusterId, FederationView, SharedMap, TrustDomain};
 
 use self::changed::{ChangeFinder, Changed};
 use self::gateways::GatewaySteps;
@@ -29,6 +29,7 @@ use crate::outline::{Outline, OutlineBuilder};
 use crate::routing::hosts::RouteHosts;
 use crate::routing::import_services::import_services;
 use crate::routing::quota::Admission;
+use crate::routing::shared::AdoptedRoutes;
 use crate::routing::{routing, routing_resources};
 use crate::security::SecuritySteps;
 use crate::workloads::{
@@ -87,6 +88,7 @@ pub struct Translator {
     changes: ChangeFinder,
     local_ports: LocalPorts,
     outline: OutlineBuilder,
+    adopted: AdoptedRoutes,
     admission: Admission,
     hosts: Memo<(LocalObjects, Outline), RouteHosts>,
     routing: Memo<(LocalObjects, Arc<RouteHosts>), Routing>,
@@ -127,6 +129,11 @@ impl Translator {
         }
     }
 
+    /// Reads the routes that the exporters share with the cluster `local`, for later translations.
+    pub fn adopt_routes(&mut self, view: &FederationView, local: &ClusterId) {
+        self.adopted.update(view, local);
+    }
+
     /// Translates all resources.
     pub fn translate(&mut self, input: Input<'_>) -> Translation {
         let Input {
@@ -143,6 +150,7 @@ impl Translator {
         self.update_services(&changed, input, &workloads);
 
         let outline = self.outline.update(objects, mesh, &clusterset.imports);
+        let objects = &self.adopted.add_to(objects, mesh, clusterset, settings);
         let admitted = self.admission.admit(objects, &outline, settings);
         let objects = &admitted.objects;
         let input = Input { objects, ..input };

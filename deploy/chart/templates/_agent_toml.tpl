@@ -35,7 +35,11 @@ token_file = "/etc/isthmus/join/token"
 gateway_service = "isthmus-gateway"
 write = {{ .Values.agent.write }}
 {{- $imports := .Values.imports | default dict }}
-imports = { addresses = {{ dig "addresses" "auto" $imports | quote }}, keep_vips = {{ dig "keepVips" true $imports }}, direct = {{ dig "direct" false $imports }} }
+imports = { addresses = {{ dig "addresses" "auto" $imports | quote }}, keep_vips = {{ dig "keepVips" true $imports }}, direct = {{ dig "direct" false $imports }}
+{{- with dig "createNamespaces" list $imports }}, create_namespaces = {{ toJson . }}{{ end }} }
+{{- with include "isthmus.exportByLabel" . }}
+export_by_label = {{ quote . }}
+{{- end }}
 {{- if and (eq .Values.dns.coredns "manage") .Values.agent.write }}
 manage_coredns = true
 restart_coredns = {{ .Values.dns.restart }}
@@ -251,5 +255,19 @@ weight = {{ . }}
 {{- printf "[%s]" (join ", " $parts) }}
 {{- else }}
 {{- toJson $value }}
+{{- end }}
+{{- end }}
+
+{{- /* Empty for "off", because agents of release 0.4 reject the key. YAML reads an unquoted off as false. */}}
+{{- define "isthmus.exportByLabel" -}}
+{{- $value := toString (dig "exports" "byLabel" "auto" .Values.AsMap) }}
+{{- if not .Values.agent.write }}
+{{- else if has $value (list "namespaces" "services") }}
+{{- $value }}
+{{- else if and (eq $value "auto") (not .Values.compatibilityVersion) }}
+{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace "isthmus-agent" }}
+{{- if or (not $installed) (contains "export_by_label" (dig "data" "agent.toml" "" $installed)) }}
+{{- "namespaces" }}
+{{- end }}
 {{- end }}
 {{- end }}

@@ -52,6 +52,12 @@ rules:
   - {apiGroups: [multicluster.x-k8s.io], resources: [serviceexports/status, serviceimports/status], verbs: [patch]}
   - {apiGroups: [multicluster.x-k8s.io], resources: [serviceimports], verbs: [create, patch, delete]}
   - {apiGroups: [about.k8s.io], resources: [clusterproperties], verbs: [create, patch, delete]}
+  {{- if include "isthmus.exportByLabel" . }}
+  - {apiGroups: [multicluster.x-k8s.io], resources: [serviceexports], verbs: [create, delete]}
+  {{- end }}
+  {{- if dig "imports" "createNamespaces" list .Values.AsMap }}
+  - {apiGroups: [""], resources: [namespaces], verbs: [create]}
+  {{- end }}
   {{- range $group, $resources := $withStatus }}
   - {apiGroups: [{{ $group }}], resources: [{{ join "/status, " $resources }}/status], verbs: [patch]}
   {{- end }}

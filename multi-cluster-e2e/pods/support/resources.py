@@ -33,7 +33,7 @@ from workload import CERTIFICATE, CLOSED, GREETING, HTTP, HTTPS, KEY, PORTS
 VERSIONS = {
     "apps/v1": ["Deployment", "StatefulSet"],
     "discovery.k8s.io/v1": ["EndpointSlice"],
-    "networking.k8s.io/v1": ["NetworkPolicy"],
+    "networking.k8s.io/v1": ["Ingress", "NetworkPolicy"],
     "multicluster.x-k8s.io/v1beta1": ["ServiceExport"],
     "security.istio.io/v1": ["AuthorizationPolicy", "PeerAuthentication", "RequestAuthentication"],
     "networking.istio.io/v1": ["DestinationRule", "ServiceEntry", "Sidecar", "VirtualService", "WorkloadGroup"],

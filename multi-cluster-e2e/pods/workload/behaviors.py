@@ -212,6 +212,11 @@ def nginx_early_response(host: str) -> object:
     return _run("curl", "-sS", "-H", "Expect:", "--data-binary", "@-", f"http://{host}:{NGINX}/", stdin=bytes(5_000_000))
 
 
+def http_early_response_before_a_close(host: str) -> object:
+    curl = ("curl", "-sS", "-w", "%{http_code}", "--data-binary", "@-", f"http://{host}:{HTTP}/unauthorized")
+    return sorted({str(_run(*curl, stdin=bytes(30_000))) for _ in range(30)})
+
+
 def nginx_early_response_to_blocking_upload(host: str) -> object:
     return request(host, "/", "POST", body=bytes(10_000_000), port=NGINX).status
 

@@ -11,7 +11,7 @@ from http.client import HTTPConnection, HTTPException, HTTPResponse
 from pathlib import Path
 from typing import Any
 
-from workload import GREETING, HTTP, TCP
+from workload import GREETING, HTTP, TCP, UDP
 
 CONNECT_SECONDS = 10
 
@@ -200,6 +200,30 @@ def destinations(host: str, flag: str) -> dict[str, int]:
             requests.append(pool.submit(destination, host, "/pause/1"))
             time.sleep(0.15)
     return Counter(one.result() for one in requests)
+
+
+def route(host: str, services: str = "") -> str:
+    """The first word in the name of each pod on the way through the services `a/b`. An error ends the way."""
+    try:
+        response = request(host, f"/via/{services}")
+        return response.read().decode() if response.status == 200 else str(response.status)
+    except (OSError, HTTPException) as error:
+        return type(error).__name__
+
+
+def routes(host: str, services: str, flag: str) -> list[tuple[float, str]]:
+    """The start and the route of up to 20 requests a second."""
+    results = []
+    while is_running(flag):
+        results.append((time.time(), route(host, services)))
+    return results
+
+
+def udp_destination(host: str) -> str:
+    with socket.socket(type=socket.SOCK_DGRAM) as client:
+        client.settimeout(2)
+        client.sendto(b"who", (host, UDP))
+        return client.recv(100).decode().split("-")[0]
 
 
 def repeat(calls: list[list[Any]], flag: str) -> None:

@@ -18,7 +18,8 @@ from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from typing import Any
 
-from workload import CERTIFICATE, GREETING, GRPC, GRPC_AS_HTTP, GRPC_GO, HTTP, HTTPS, KEY, NGINX, TCP, UNDECLARED, WEBSOCKET
+from workload import CERTIFICATE, GREETING, GRPC, GRPC_AS_HTTP, GRPC_GO, HTTP, HTTPS, KEY, NGINX, TCP, UDP, UNDECLARED, WEBSOCKET
+from workload.calls import route
 
 NOTES: set[str] = set()
 PROBE_ADDRESSES: set[str] = set()
@@ -98,6 +99,12 @@ class Http(BaseHTTPRequestHandler):
                 self.wfile.write(b"data: first\n\n")
                 time.sleep(int(argument))
                 self.wfile.write(b"data: second\n\n")
+            case "unauthorized":
+                self.reply(401, {"Connection": "close"})
+            case "via":
+                service, _, rest = argument.partition("/")
+                later = route(service, rest) if service else ""
+                self.reply(200, {}, f"{socket.gethostname().split('-')[0]} {later}".strip().encode())
             case "download":
                 self.reply(200, {}, bytes(int(argument)))
             case _:
@@ -146,6 +153,11 @@ class Greeting(Tcp):
     def handle(self) -> None:
         self.wfile.write(b"hello\n")
         super().handle()
+
+
+class Udp(socketserver.DatagramRequestHandler):
+    def handle(self) -> None:
+        self.wfile.write(socket.gethostname().encode())
 
 
 class Server(socketserver.ThreadingTCPServer):
@@ -212,6 +224,7 @@ def main() -> None:
         if port == HTTPS:
             server.socket = tls.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
         threading.Thread(target=server.serve_forever).start()
+    threading.Thread(target=socketserver.UDPServer(("", UDP), Udp).serve_forever).start()
     if "all" in sys.argv:
         asyncio.run(serve_all())
 

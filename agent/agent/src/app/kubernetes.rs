@@ -178,6 +178,8 @@ impl KubernetesTasks {
                 kubernetes.imports.direct,
             ),
             direct: Arc::default(),
+            remote: Arc::default(),
+            creatable_namespaces: kubernetes.imports.create_namespaces.clone().into(),
             catalogs: CatalogBuilder::default(),
             outputs: KubernetesOutputs {
                 controller_input,
@@ -414,5 +416,7 @@ fn empty_input(config: &Config, plan: &PlanConfig) -> Input {
         gateways: Default::default(),
         listen_ports: Arc::default(),
         direct: Arc::default(),
+        remote: Arc::default(),
+        creatable_namespaces: Arc::default(),
     }
 }

@@ -199,6 +199,9 @@ impl Planner {
                 self.effective_view
                     .with_peers(&catalog, &source.objects.overrides(), &failover);
             failover.awaits_peers = self.effective_view.awaits_peers();
+            if !publishes {
+                self.local_views.follow_leader(&catalog);
+            }
             let local = self.local_view(&source, &view);
 
             // After the shared policies are read: they also apply if their export is left out.
@@ -487,6 +490,7 @@ impl Planner {
             dns,
             clusterset,
             direct,
+            remote,
             capacities,
             next_change_at,
         } = desired;
@@ -494,6 +498,7 @@ impl Planner {
         self.loads.set_capacities(capacities);
         if let Some(kubernetes) = &mut self.kubernetes {
             kubernetes.direct = agent_ir::memo::reuse(Some(&kubernetes.direct), direct);
+            kubernetes.remote = agent_ir::memo::reuse(Some(&kubernetes.remote), remote);
         }
 
         let names = dns.services.len();

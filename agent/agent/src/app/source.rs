@@ -6,6 +6,7 @@ use agent_kubernetes::source::{
     Feeds, KubernetesSource, LocalGateways, SourceOptions, SourceStatus,
 };
 use agent_mcs::ObservedObjects;
+use agent_objects::service_labels::LabelSettings;
 use agent_translate::cluster::MeshObjects;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::{Exit, Failure, OrExit};
@@ -58,6 +59,10 @@ impl Source {
                     gateway_service: Some(kubernetes.gateway_service.clone()),
                     sidecars: kubernetes.sidecars.is_some(),
                     cluster_domain: config.cluster_domain.clone(),
+                    labels: LabelSettings {
+                        export_by_label: kubernetes.export_by_label,
+                        system_namespace: Some(kubernetes.namespace.clone()),
+                    },
                     snapshot: data.file("objects.snapshot"),
                 };
 

@@ -1,10 +1,11 @@
 //! The table `[source.kubernetes.imports]`: how pods without a proxy reach imports.
 
 use agent_imports::pod_access::AddressMode;
+use agent_mcs::NamespacePattern;
 use serde::Deserialize;
 
 /// How pods without a proxy reach imports.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ImportsConfig {
     /// What the name of an import resolves to: `vip` (default), `clusterIP`, or `auto`, which is
@@ -15,6 +16,9 @@ pub struct ImportsConfig {
     /// Whether local clients connect directly to the local pods of all exports, and not only to
     /// those with a NetworkPolicy.
     pub direct: bool,
+    /// The namespaces that the agent creates if another cluster exports a service of them. An entry
+    /// can end with `*`. Default: none.
+    pub create_namespaces: Vec<NamespacePattern>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -32,6 +36,7 @@ impl Default for ImportsConfig {
             addresses: Addresses::Vip,
             keep_vips: true,
             direct: false,
+            create_namespaces: Vec::new(),
         }
     }
 }

@@ -10,6 +10,7 @@ use std::str::FromStr;
 
 use agent_kubernetes::coredns::RestartPolicy;
 use agent_mcs::PortRange;
+use agent_objects::service_labels::ExportByLabel;
 use agent_policy::{ClusterDomain, RootNamespaces};
 use agent_translate::MeshSettings;
 use agent_translate::cluster::AmbientSettings;
@@ -49,6 +50,7 @@ pub struct KubernetesConfig {
     pub write: bool,
     /// How pods without a proxy reach imports.
     pub imports: ImportsConfig,
+    pub export_by_label: ExportByLabel,
     /// How the agent adds `clusterset.local` to the cluster's DNS; `None`: an operator does.
     pub coredns: Option<RestartPolicy>,
     /// Whether it is a problem if the cluster's DNS does not forward `clusterset.local`.
@@ -207,6 +209,10 @@ pub(super) struct RawKubernetes {
     /// How pods without a proxy reach imports.
     #[serde(default)]
     imports: ImportsConfig,
+    /// Which objects can start exports with the label `isthmus.dev/export`: `namespaces`, also single
+    /// `services`, or `off` (default).
+    #[serde(default)]
+    export_by_label: ExportByLabel,
     /// Whether the agent adds `clusterset.local` to the configuration of the cluster's DNS, and
     /// keeps it there.
     #[serde(default)]
@@ -301,6 +307,7 @@ pub(super) fn parse(
         namespace,
         write: raw.write,
         imports: raw.imports,
+        export_by_label: raw.export_by_label,
         coredns: raw.manage_coredns.then_some(if raw.restart_coredns {
             RestartPolicy::Always
         } else {

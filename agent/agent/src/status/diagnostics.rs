@@ -3,9 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use agent_mcs::FailoverState;
 use agent_objects::source_state::{Problem, Reason, Severity};
 use agent_objects::{GLOBAL_NAMESPACE, LocalObjects, ObjectKey, Resource};
-use federation_health::diagnostics::{CaIssuer, MAX_NAMESPACES, MAX_TARGET_PORTS, PortMapping};
+use federation_health::diagnostics::{
+    CaIssuer, LocalName, MAX_LOCAL_NAMES, MAX_NAMESPACES, MAX_TARGET_PORTS, PortMapping,
+};
 use federation_health::ignored::{FILE, MAX_SCOPES};
 use federation_health::{Diagnostics, IgnoredResource};
 use federation_model::policy::Scope;
@@ -30,8 +33,25 @@ impl StatusPage {
             target_ports: self.target_ports(),
             ca_issuer: Some(self.ca_issuer()),
             export_notes: export_notes(&Arc::clone(&self.local.borrow()), &source.objects),
+            local_names: self.local_names(),
             ..Diagnostics::default()
         }
+    }
+
+    fn local_names(&self) -> BTreeMap<ServiceId, LocalName> {
+        let Some(controller) = self
+            .kubernetes
+            .as_ref()
+            .and_then(|it| it.controller.as_ref())
+        else {
+            return BTreeMap::new();
+        };
+
+        let states = Arc::clone(&controller.borrow().failover_states);
+        let states = states.iter().take(MAX_LOCAL_NAMES);
+        states
+            .map(|(id, state)| (id.clone(), local_name(*state)))
+            .collect()
     }
 
     /// Only an agent that writes ServiceImports needs their namespaces.
@@ -94,6 +114,15 @@ impl StatusPage {
                 ..CaIssuer::default()
             },
         }
+    }
+}
+
+fn local_name(state: FailoverState) -> LocalName {
+    match state {
+        FailoverState::LocalPods => LocalName::LocalPods,
+        FailoverState::OtherClusters => LocalName::OtherClusters,
+        FailoverState::Unavailable => LocalName::Unavailable,
+        FailoverState::Unsupported(obstacle) => LocalName::Unsupported(obstacle.to_string()),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The settings of exports that can make their connections fail, for `isthmus explain`.
+//! The settings of exports that can make their connections fail or go astray, for `isthmus explain`.
 
 use agent_exports::LocalView;
 use agent_exports::local::LocalExport;
@@ -13,7 +13,13 @@ pub(super) fn export_notes(local: &LocalView, objects: &LocalObjects) -> Vec<Exp
     let mtls = exports().filter_map(|(id, own)| missing_proxies(id, own));
     let selectors = exports().filter_map(|(id, own)| unmatched_selector(id, own, objects));
     let headers = exports().filter_map(|(id, own)| proxy_protocol(id, own));
+    let routes = local.route_notes.iter().map(|(id, text)| ExportNote {
+        service: id.clone(),
+        text: text.clone(),
+        next_step: None,
+    });
     mtls.chain(selectors)
+        .chain(routes)
         .chain(headers)
         .take(MAX_NOTES)
         .collect()

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use agent_objects::{DEFAULT_NAMESPACE, LocalObjects, ObjectKey, ServiceExport, Slices};
-use federation_model::{ExportScope, FederationView, ServiceId, UnixMillis};
+use federation_model::{Export, ExportKind, ExportScope, FederationView, ServiceId, UnixMillis};
 use k8s_openapi::api::core::v1::Service;
 
 use super::pod_counts::PodCounter;
@@ -32,6 +32,8 @@ pub struct LocalViewBuilder {
     next_change_at: Option<UnixMillis>,
     /// Only until the first view is built.
     published_scopes: BTreeMap<ServiceId, ExportScope>,
+    /// The headless exports that an earlier run or the leading replica has published.
+    published_headless: BTreeMap<ServiceId, Arc<Export>>,
 }
 
 #[derive(Debug)]
@@ -58,6 +60,8 @@ pub(super) struct ExportObjects {
     pub(super) slices: Option<Arc<Slices>>,
     pub(super) drained: DrainedZones,
     pub(super) failing: BTreeSet<IpAddr>,
+    /// The published version of a headless export, whose slots take precedence.
+    pub(super) published: Option<Arc<Export>>,
 }
 
 impl LocalViewBuilder {
@@ -73,6 +77,7 @@ impl LocalViewBuilder {
             has_new_settings: false,
             next_change_at: None,
             published_scopes: BTreeMap::new(),
+            published_headless: BTreeMap::new(),
         }
     }
 
@@ -83,8 +88,38 @@ impl LocalViewBuilder {
         for (id, exporters) in view.exports.iter() {
             if let Some(own) = exporters.get(&self.facts.cluster) {
                 self.published_scopes.insert(id.clone(), own.scope.clone());
+                if own.kind == ExportKind::Headless {
+                    self.published_headless.insert(id.clone(), Arc::clone(own));
+                }
             }
         }
+    }
+
+    /// Takes the slots of pods from the exports that the leading replica has published, so that all
+    /// gateways of the cluster agree. Returns whether the view must be built again.
+    ///
+    /// The leader must not call this: it would go back to the slots of its own earlier exports.
+    pub fn follow_leader(&mut self, view: &FederationView) -> bool {
+        let mut has_changed = false;
+        let with_pods = self
+            .derived
+            .iter()
+            .filter(|(_, it)| !it.pods.exports.is_empty());
+
+        for (id, cached) in with_pods {
+            let own = view
+                .exports
+                .get(id)
+                .and_then(|it| it.get(&self.facts.cluster));
+            if let Some(own) = own
+                && cached.objects.published.as_ref() != Some(own)
+            {
+                self.published_headless.insert(id.clone(), Arc::clone(own));
+                has_changed = true;
+            }
+        }
+
+        has_changed
     }
 
     /// The settings to save, if they have changed since the last call.
@@ -142,6 +177,7 @@ impl LocalViewBuilder {
             .filter_map(|it| it.counter.next_change_at())
             .min();
         self.published_scopes.clear();
+        self.published_headless.clear();
         if !before.is_empty() || is_first {
             self.forget_deleted();
         }
@@ -184,23 +220,31 @@ impl LocalViewBuilder {
             published_scope: self.published_scopes.get(id),
         };
 
-        let (mut result, pods, error, warning) =
-            match derive_export(id, &objects, &self.facts, last_valid, &mut counter, now) {
-                Ok(DerivedExport {
-                    export,
-                    pods,
-                    options,
-                    error,
-                    warning,
-                }) => {
-                    if self.settings.exports.get(&key) != Some(&options) {
-                        self.settings.exports.insert(key, options);
-                        self.has_new_settings = true;
-                    }
-                    (Ok(export), pods, error, warning)
+        let previous = before.as_ref().map(|own| own.export.as_ref());
+        let (mut result, pods, error, warning) = match derive_export(
+            id,
+            &objects,
+            &self.facts,
+            last_valid,
+            &mut counter,
+            previous,
+            now,
+        ) {
+            Ok(DerivedExport {
+                export,
+                pods,
+                options,
+                error,
+                warning,
+            }) => {
+                if self.settings.exports.get(&key) != Some(&options) {
+                    self.settings.exports.insert(key, options);
+                    self.has_new_settings = true;
                 }
-                Err(reason) => (Err(reason), PodExports::default(), None, None),
-            };
+                (Ok(export), pods, error, warning)
+            }
+            Err(reason) => (Err(reason), PodExports::default(), None, None),
+        };
 
         match &mut result {
             Ok(LocalExport { export, .. }) => {
@@ -252,6 +296,7 @@ impl LocalViewBuilder {
 impl CachedExport {
     fn is_current(&self, objects: &ExportObjects, now: UnixMillis) -> bool {
         self.objects.same_pointers(objects)
+            && objects.published.is_none()
             && self.counter.next_change_at().is_none_or(|at| now < at)
     }
 }
@@ -271,6 +316,7 @@ impl ExportObjects {
             slices: objects.slices.get(id).cloned(),
             drained: builder.drained.clone(),
             failing: builder.failing.get(id).cloned().unwrap_or_default(),
+            published: builder.published_headless.get(id).cloned(),
         }
     }
 
@@ -282,6 +328,7 @@ impl ExportObjects {
             slices,
             drained,
             failing,
+            published: _,
         } = self;
 
         Arc::ptr_eq(export, &other.export)

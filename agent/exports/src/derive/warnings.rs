@@ -1,13 +1,15 @@
 //! What does not work as the objects of a valid export say.
 
+use agent_objects::service_labels::{CLUSTER_LOCAL, Labels, Obstacle};
 use federation_model::export::{InternalTrafficPolicy, Protocol, ServicePort};
 use federation_model::{Export, ExportKind, SpiffeId, TrustDomain};
+use k8s_openapi::api::core::v1::Service;
 
 /// Describes the differences, beginning with those that are already `known`.
 pub(super) fn warning(
     export: &Export,
     domain: &TrustDomain,
-    known: [Option<String>; 2],
+    known: [Option<String>; 3],
 ) -> Option<String> {
     let warnings: Vec<String> = known
         .into_iter()
@@ -19,6 +21,20 @@ pub(super) fn warning(
     }
 
     Some(warnings.join("; "))
+}
+
+/// The only obstacle to the label `isthmus.dev/cluster-local` that the Service does not show.
+pub(super) fn failover_label(service: &Service, export: &Export) -> Option<String> {
+    let has_selector = !service.spec.as_ref()?.selector.as_ref()?.is_empty();
+    if export.active.is_none() || !has_selector || !Labels::of_service(service).asks_for_failover()
+    {
+        return None;
+    }
+
+    Some(format!(
+        "the label {CLUSTER_LOCAL} has no effect, because {}",
+        Obstacle::ManualFailover
+    ))
 }
 
 /// What gateways do not support. Clients reach headless services directly.

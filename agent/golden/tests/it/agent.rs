@@ -155,6 +155,7 @@ impl Agent {
             ..FailoverContext::default()
         };
         let desired = self.planner.plan(&view, &exports, &config, &failover);
+        self.translator.adopt_routes(&view, &config.cluster);
         let translation = east.translate(&mut self.translator, desired.clusterset.clone());
         Results {
             exports,

@@ -196,6 +196,9 @@ fn clusterset(
             .map(|(id, warning)| (format!("export warning {id}"), json!(warning))),
     );
 
+    let notes = exports.route_notes.iter();
+    outputs.extend(notes.map(|(id, note)| (format!("export note {id}"), json!(note))));
+
     for (id, service) in &desired.dns.services {
         let ports = service
             .ports

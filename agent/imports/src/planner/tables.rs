@@ -10,7 +10,7 @@ use agent_ir::{Exports, Imports};
 use federation_model::{Namespace, ServiceId, SharedMap, UnixMillis};
 
 use crate::CapacityUse;
-use crate::pod_access::DirectEndpoints;
+use crate::pod_access::{DirectEndpoints, RemoteTargets};
 use crate::service_plan::ServicePlan;
 
 type Records = SharedMap<ServiceId, Arc<DnsService>>;
@@ -23,6 +23,7 @@ pub(super) struct Tables {
     pub(super) imports: Imports,
     pub(super) udp_imports: Imports,
     pub(super) direct: DirectEndpoints,
+    pub(super) remote: RemoteTargets,
     pub(super) capacities: BTreeMap<ServiceId, CapacityUse>,
     records: Records,
     resolvable: Derived<Records, ServiceId, Arc<DnsService>, Option<Arc<BTreeSet<Namespace>>>>,
@@ -40,6 +41,7 @@ impl Tables {
         self.imports.replace_group(locate, plan.imports);
         self.udp_imports.replace_group(locate, plan.udp_imports);
         self.direct.set(id, plan.direct);
+        self.remote.set(id, plan.remote);
         self.records.set(id, plan.dns);
 
         self.capacities.remove(id);

@@ -139,7 +139,7 @@ fn endpoints_behind(clusterset: &Clusterset, address: IpAddr, port: u16) -> Vec<
 }
 
 #[test]
-fn pods_without_a_hostname_share_an_address_that_leads_to_the_ready_ones() {
+fn each_ready_pod_without_a_hostname_has_its_own_address() {
     let objects = DATABASE.replace(", hostname: db-0", "").replace(
         ", hostname: db-1}",
         "}, {addresses: [10.0.0.3], conditions: {ready: false}}",
@@ -147,13 +147,12 @@ fn pods_without_a_hostname_share_an_address_that_leads_to_the_ready_ones() {
     let clusterset = with_objects(&objects);
 
     assert_eq!(records(&clusterset, "west").len(), 2);
-    let [record] = &records(&clusterset, "east")[..] else {
-        panic!("not one record")
-    };
-    assert_eq!(
-        endpoints_behind(&clusterset, record.address, 5432),
-        ["10.0.0.1:5432", "10.0.0.2:5432"]
-    );
+    let mut behind: Vec<_> = records(&clusterset, "east")
+        .iter()
+        .map(|record| endpoints_behind(&clusterset, record.address, 5432))
+        .collect();
+    behind.sort();
+    assert_eq!(behind, [["10.0.0.1:5432"], ["10.0.0.2:5432"]]);
 }
 
 #[test]

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use agent_mcs::observed::Capabilities;
 use agent_mcs::{
-    AbsentPods, Action, Input, Object, ObservedObjects, PrunedImports, desired_objects, diff,
-    unmanaged_objects,
+    AbsentPods, Action, Freshness, Input, NewExports, Object, ObservedObjects, PrunedImports,
+    desired_objects, diff, unmanaged_objects,
 };
 use federation_kit::channel::{send_if_changed, wait_until};
 use federation_kit::drain::DrainWatcher;
@@ -28,13 +28,14 @@ use super::metrics::Metrics;
 use super::observed_cache::ObservedCache;
 use super::outcome::{Outcome, classify};
 use super::request::{AppliedMetadata, Request, request};
-use super::status::ApplyStatus;
+use super::status::{ApplyStatus, FailoverStates};
 use super::target::WriteTarget;
 use super::work_queue::{MAX_IN_FLIGHT, WorkQueue, WriteProblem};
 use crate::call;
 
 /// While more writes than this are ready, changes from the watches do not trigger a reconcile: most
-/// of them result from the controller's own writes. Changes of the input always do.
+/// of them result from the controller's own writes. Changes of the input and of labeled Services
+/// always do.
 const ENOUGH_READY: usize = 2 * MAX_IN_FLIGHT;
 /// Maximum number of objects in each list of [`ApplyStatus`].
 const MAX_LISTED: usize = 50;
@@ -52,8 +53,11 @@ pub struct Controller {
     cache: ObservedCache,
     absent_pods: AbsentPods,
     pruned_imports: PrunedImports,
-    /// The start of the times in `absent_pods` and `pruned_imports`.
+    new_exports: NewExports,
+    /// The start of the times in `absent_pods`, `pruned_imports` and `new_exports`.
     created_at: Instant,
+    /// `None` until this replica has reconciled with a catalog.
+    failover_states: Option<Arc<FailoverStates>>,
     queue: WorkQueue,
     writes: JoinSet<FinishedWrite>,
     events: EventQueue,
@@ -62,7 +66,7 @@ pub struct Controller {
     capabilities: Capabilities,
     /// Whether there are changes since the last reconcile.
     stale: bool,
-    /// Whether the input is among them.
+    /// Whether the input or a labeled Service is among them.
     input_changed: bool,
     duty_cycle: DutyCycle,
     /// When the first of the changes that are not written yet arrived.
@@ -98,7 +102,9 @@ impl Controller {
             cache,
             absent_pods: AbsentPods::default(),
             pruned_imports: PrunedImports::default(),
+            new_exports: NewExports::default(),
             created_at: Instant::now(),
+            failover_states: None,
             queue: WorkQueue::default(),
             writes: JoinSet::new(),
             metrics,
@@ -139,6 +145,7 @@ impl Controller {
         loop {
             if !*self.is_leader.borrow_and_update() {
                 self.queue.replace(Vec::new(), Instant::now());
+                self.failover_states = None;
                 self.update_status();
                 tokio::select! {
                     () = wait_until(&mut self.is_leader, |leads| *leads) => self.reconcile(),
@@ -202,6 +209,7 @@ impl Controller {
             self.capabilities = observed.capabilities.clone();
             self.queue.capabilities_changed();
         }
+        self.input_changed |= observed.labeled != self.cache.current().labeled;
         self.cache.observe(observed, Instant::now());
         self.stale = true;
     }
@@ -234,9 +242,19 @@ impl Controller {
             .postpone_deletions(&mut actions, &desired, observed, now);
         self.pruned_imports
             .postpone_deletions(&mut actions, &desired, observed, now);
+        self.new_exports.postpone_creations(&mut actions, now);
 
         self.events
             .set_unmanaged(unmanaged_objects(&desired, observed), observed);
+
+        // A new leader reports only later changes, and a replica that does not lead reports none.
+        if input.catalog.freshness != Freshness::Unknown && *self.is_leader.borrow() {
+            let states = Arc::new(desired.failover_states);
+            if let Some(before) = self.failover_states.replace(Arc::clone(&states)) {
+                self.events.failover_changed(&before, &states, observed);
+            }
+        }
+
         self.queue.replace(actions, start);
         self.stale = false;
         self.input_changed = false;
@@ -321,17 +339,18 @@ impl Controller {
             self.stale = true;
         }
 
-        self.stale |= self.next_deletion().is_some_and(|at| at <= now);
+        self.stale |= self.next_postponed().is_some_and(|at| at <= now);
     }
 
-    /// `None` if a reconcile is due anyway.
-    fn next_deletion(&self) -> Option<Instant> {
+    /// When the next postponed write is due; `None` if a reconcile is due anyway.
+    fn next_postponed(&self) -> Option<Instant> {
         if self.stale {
             None
         } else {
             let times = [
                 self.absent_pods.next_deletion(),
                 self.pruned_imports.next_deletion(),
+                self.new_exports.next_creation(),
             ];
             times
                 .into_iter()
@@ -345,7 +364,7 @@ impl Controller {
         [
             self.queue.deadline(),
             self.cache.deadline(),
-            self.next_deletion(),
+            self.next_postponed(),
             self.next_reconcile(),
         ]
         .into_iter()
@@ -357,6 +376,7 @@ impl Controller {
     fn update_status(&mut self) {
         let mut status = self.queue.status(MAX_LISTED);
         status.unmanaged = self.events.unmanaged(MAX_LISTED);
+        status.failover_states = self.failover_states.clone().unwrap_or_default();
         self.metrics.queue(status.pending, status.in_flight);
 
         if self.queue.is_settled() && !self.stale {

@@ -3,13 +3,15 @@
 
 use std::collections::BTreeSet;
 
-use agent_mcs::events::{EventContent, EventKind, export_events, unmanaged_event};
+use agent_mcs::events::{EventContent, EventKind, export_events, failover_event, unmanaged_event};
+use agent_mcs::observed::ObjectName;
 use agent_mcs::{Action, Object, ObservedObjects};
 use kube::Client;
 use tokio::sync::mpsc;
 
 use super::event_recorder::EventRecorder;
 use super::metrics::Metrics;
+use super::status::FailoverStates;
 use super::{overlay, request};
 
 /// Maximum number of waiting Events.
@@ -81,6 +83,29 @@ impl EventQueue {
         }
     }
 
+    /// Reports the Services of users whose failover has a new state.
+    pub(super) fn failover_changed(
+        &self,
+        before: &FailoverStates,
+        after: &FailoverStates,
+        observed: &ObservedObjects,
+    ) {
+        for (id, state) in after {
+            let old = before.get(id).copied();
+            if old != Some(*state)
+                && let Some(service) = observed.labeled.get(id)
+            {
+                // A derived Service has the same kind and path.
+                let object = Object::Derived(ObjectName {
+                    namespace: id.namespace.clone(),
+                    name: id.name.to_string(),
+                });
+                let event = PendingEventKind::Event(failover_event(old, *state));
+                self.push_with_uid(&object, &service.uid, event, observed);
+            }
+        }
+    }
+
     /// Reports unmanaged objects: each once, and again if it disappeared in between.
     pub(super) fn set_unmanaged(&mut self, objects: Vec<Object>, observed: &ObservedObjects) {
         let objects: BTreeSet<Object> = objects.into_iter().collect();
@@ -127,17 +152,26 @@ impl EventQueue {
     }
 
     fn push(&self, object: &Object, kind: PendingEventKind, observed: &ObservedObjects) {
-        let version = overlay::version(observed, object);
-
         // An object that does not exist has no uid, and kubectl could not show an Event about it.
-        let (Some(version), Some(path)) = (version, request::path(object, &observed.capabilities))
-        else {
+        if let Some(version) = overlay::version(observed, object) {
+            self.push_with_uid(object, version.uid, kind, observed);
+        }
+    }
+
+    fn push_with_uid(
+        &self,
+        object: &Object,
+        uid: &str,
+        kind: PendingEventKind,
+        observed: &ObservedObjects,
+    ) {
+        let Some(path) = request::path(object, &observed.capabilities) else {
             return;
         };
 
         let event = PendingEvent {
             object: object.clone(),
-            uid: version.uid.to_owned(),
+            uid: uid.to_owned(),
             path,
             kind,
         };

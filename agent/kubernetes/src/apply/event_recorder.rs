@@ -132,7 +132,7 @@ impl EventRecorder {
             Object::Import(id) | Object::Export(id) => id.namespace.as_str(),
             Object::Derived(name) | Object::Slice(name) => name.namespace.as_str(),
             // Events about cluster-scoped objects are in this namespace.
-            Object::Property(_) => "default",
+            Object::Property(_) | Object::Namespace(_) => "default",
         };
 
         let events = format!("/apis/events.k8s.io/v1/namespaces/{namespace}/events");
@@ -260,6 +260,7 @@ fn body(pending: &PendingEvent, event: &EventContent, name: &str, namespace: &st
         Object::Derived(name) => ("Service", name.name.as_str()),
         Object::Slice(name) => ("EndpointSlice", name.name.as_str()),
         Object::Property(name) => ("ClusterProperty", name.as_str()),
+        Object::Namespace(name) => ("Namespace", name.as_str()),
     };
 
     let mut regarding = json!({
@@ -269,8 +270,10 @@ fn body(pending: &PendingEvent, event: &EventContent, name: &str, namespace: &st
         "uid": pending.uid,
     });
 
-    if !matches!(Kind::of(&pending.object), Kind::clusterproperties)
-        && let Some(regarding) = regarding.as_object_mut()
+    if !matches!(
+        Kind::of(&pending.object),
+        Kind::clusterproperties | Kind::namespaces
+    ) && let Some(regarding) = regarding.as_object_mut()
     {
         regarding.insert("namespace".to_owned(), namespace.into());
     }

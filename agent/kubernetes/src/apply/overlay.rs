@@ -52,6 +52,12 @@ pub(super) fn version<'a>(
             .properties
             .get(name)
             .map(|property| (&**property).into()),
+        // Only its existence is known.
+        Object::Namespace(name) => observed.namespaces.get(name).map(|_| ObjectVersion {
+            uid: "",
+            resource_version: "",
+            deleting: false,
+        }),
     }
 }
 
@@ -70,6 +76,7 @@ pub(super) fn newest_version(observed: &ObservedObjects, kind: Kind) -> Option<u
         Kind::services => of(observed.derived.values()),
         Kind::endpointslices => of(observed.slices.values()),
         Kind::clusterproperties => of(observed.properties.values()),
+        Kind::namespaces => None,
     }
 }
 
@@ -155,6 +162,13 @@ pub(super) fn apply(
             let slice = written_object(written, applied, Some(&owner.uid), content.clone());
             observed.slices.insert(name.clone(), slice);
         }
+        Action::CreateExport { id, .. } => {
+            let export = written_object(written, applied, None, Vec::new());
+            observed.exports.insert(id.clone(), export);
+        }
+        Action::CreateNamespace(name) => {
+            observed.namespaces.insert(name.clone());
+        }
         Action::ApplyExportStatus { id, .. } => {
             let Some(export) = existing(observed.exports.get_mut(id), written) else {
                 return;
@@ -216,5 +230,6 @@ fn mark_deleting(observed: &mut ObservedObjects, object: &Object, uid: &str) {
         Object::Derived(name) => mark(observed.derived.get_mut(name), uid),
         Object::Slice(name) => mark(observed.slices.get_mut(name), uid),
         Object::Property(name) => mark(observed.properties.get_mut(name), uid),
+        Object::Namespace(_) => {}
     }
 }

@@ -65,6 +65,21 @@ pub(super) fn request(action: &Action, observed: &ObservedObjects, now: &Time) -
         status, mut body, ..
     } = render::render(action, observed, now)?;
 
+    // Server-side apply would take over an object that a user has just created.
+    if matches!(
+        action,
+        Action::CreateExport { .. } | Action::CreateNamespace(_)
+    ) {
+        let (collection, _) = path.rsplit_once('/')?;
+        return Some(Request {
+            method: Method::POST,
+            path: format!("{collection}?fieldManager={FIELD_MANAGER}"),
+            content_type: call::JSON,
+            body: body.to_string().into_bytes(),
+            applied: AppliedMetadata::default(),
+        });
+    }
+
     if let (Some(version), Some(Value::Object(metadata))) = (
         overlay::version(observed, &object),
         body.get_mut("metadata"),
@@ -120,6 +135,7 @@ pub(super) fn path(object: &Object, capabilities: &Capabilities) -> Option<Strin
         Object::Property(name) => {
             format!("/apis/{ABOUT_GROUP}/{ABOUT_VERSION}/clusterproperties/{name}")
         }
+        Object::Namespace(name) => format!("/api/v1/namespaces/{name}"),
     })
 }
 

@@ -1,9 +1,16 @@
 //! The controller's part of the agent's `/status`.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use agent_mcs::FailoverState;
+use federation_model::ServiceId;
 use serde::Serialize;
 
 pub use super::retry::FailureReason;
 pub use super::target::{Kind, Part};
+
+pub(super) type FailoverStates = BTreeMap<ServiceId, FailoverState>;
 
 /// Pending and failed writes. At most 50 objects are listed in each field.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -24,6 +31,9 @@ pub struct ApplyStatus {
     /// Existing objects with the name of a desired one that this controller does not manage.
     #[serde(rename = "foreign")]
     pub unmanaged: Vec<String>,
+    /// The Services that should fail over under their own name. Only the leader knows them.
+    #[serde(skip)]
+    pub failover_states: Arc<BTreeMap<ServiceId, FailoverState>>,
 }
 
 impl ApplyStatus {

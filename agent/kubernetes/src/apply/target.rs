@@ -19,6 +19,7 @@ pub enum Kind {
     services,
     endpointslices,
     clusterproperties,
+    namespaces,
 }
 
 impl Kind {
@@ -30,6 +31,7 @@ impl Kind {
             Object::Derived(_) => Self::services,
             Object::Slice(_) => Self::endpointslices,
             Object::Property(_) => Self::clusterproperties,
+            Object::Namespace(_) => Self::namespaces,
         }
     }
 
@@ -41,6 +43,7 @@ impl Kind {
             Self::services => ("services", ""),
             Self::endpointslices => ("endpointslices", "discovery.k8s.io"),
             Self::clusterproperties => ("clusterproperties", "about.k8s.io"),
+            Self::namespaces => ("namespaces", ""),
         }
     }
 }
@@ -74,6 +77,8 @@ impl WriteTarget {
             Action::ApplyImport { .. }
             | Action::ApplyDerived { .. }
             | Action::ApplySlice { .. }
+            | Action::CreateExport { .. }
+            | Action::CreateNamespace(_)
             | Action::ApplyProperty { .. } => Part::object,
             Action::ApplyImportStatus { .. }
             | Action::ApplyDerivedStatus { .. }
@@ -111,13 +116,15 @@ impl QueueKey {
 /// The priority of a write, highest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Priority {
+    /// The gateways for a Service of a user, whose clients fail until they are written.
+    Failover,
     /// ServiceImports: the objects that they own need their uid.
     Import,
     /// The status of imports and exports.
     Status,
     /// Objects that carry traffic: derived Services and their EndpointSlices.
     Traffic,
-    /// Informational objects: EndpointSlices of KEP-1645 and ClusterProperties.
+    /// What no client uses yet: EndpointSlices of KEP-1645, ClusterProperties and new exports.
     Informational,
     Deletion,
 }
@@ -125,14 +132,17 @@ pub(super) enum Priority {
 impl Priority {
     pub(super) fn of(action: &Action) -> Self {
         match action {
-            Action::ApplyImport { .. } => Self::Import,
+            Action::ApplyImport { .. } | Action::CreateNamespace(_) => Self::Import,
             Action::ApplyImportStatus { .. } | Action::ApplyExportStatus { .. } => Self::Status,
             Action::ApplyDerived { .. } | Action::ApplyDerivedStatus { .. } => Self::Traffic,
             Action::ApplySlice { content, .. } => match content.role {
-                SliceRole::Derived { .. } | SliceRole::Direct { .. } => Self::Traffic,
+                SliceRole::Failover { .. } if !content.endpoints.is_empty() => Self::Failover,
+                SliceRole::Derived { .. }
+                | SliceRole::Direct { .. }
+                | SliceRole::Failover { .. } => Self::Traffic,
                 SliceRole::Mcs { .. } => Self::Informational,
             },
-            Action::ApplyProperty { .. } => Self::Informational,
+            Action::ApplyProperty { .. } | Action::CreateExport { .. } => Self::Informational,
             Action::Delete { .. } => Self::Deletion,
         }
     }

@@ -147,7 +147,9 @@ fn by_resource(source: &[Problem], routes: &[Problem], checked: &Generations) ->
                 problem.reason,
                 Reason::InvalidExport | Reason::UnknownService
             );
-        if !has_other_event {
+        // The name of a route that another cluster shares has spaces.
+        let is_local = !key.name.contains(' ');
+        if is_local && !has_other_event {
             outcomes
                 .entry((kind, key.clone()))
                 .or_default()

@@ -382,7 +382,7 @@ impl WorkQueue {
                 .take(limit)
                 .map(ToString::to_string)
                 .collect(),
-            unmanaged: Vec::new(),
+            ..ApplyStatus::default()
         }
     }
 }

@@ -3,8 +3,8 @@
 use federation_model::user::LOGIN_SIGNER;
 
 use super::Scope::{
-    Cluster, DnsOperator, DnsRestart, Ingress, KubeSystem, OwnNamespace, Replicas, Secrets,
-    Sidecars, Validation,
+    Cluster, DnsOperator, DnsRestart, ExportByLabel, Ingress, KubeSystem, NewNamespaces,
+    OwnNamespace, Replicas, Secrets, Sidecars, Validation,
 };
 use super::{
     CA_CONFIG_MAP, IDENTITY_SECRET, JOIN_SECRET, LEASE, Rule, STATE_SECRETS, Scope, WEBHOOK_SECRET,
@@ -200,6 +200,8 @@ pub const RULES: &[Rule] = &[
     rule(Cluster, CERTIFICATES, "certificatesigningrequests/status", &["patch"], LOGINS),
     rule(Cluster, CERTIFICATES, "signers", &["approve", "sign"], LOGINS).named(LOGIN_SIGNER),
     rule(Cluster, "authorization.k8s.io", "subjectaccessreviews", &["create"], LOGINS),
+    rule(ExportByLabel, MCS, "serviceexports", &["create", "delete"], "exports labeled Services"),
+    rule(NewNamespaces, "", "namespaces", &["create"], "creates the namespaces of imports"),
     rule(OwnNamespace, "", "secrets", &["create"], "stores the agent's identity"),
     rule(OwnNamespace, "", "secrets", &["get", "update", "patch"], "stores the agent's identity")
         .named(IDENTITY_SECRET),

@@ -4,10 +4,12 @@
 //! that of a fresh list of all kinds.
 //!
 //! Reading order: [`local`] (exported objects) → [`gateways`] (the addresses of the gateways) →
-//! [`problems`] (objects that cannot be decoded). [`mesh`]: what sidecars need. `observed` holds
-//! what the API server has of the objects that the controller writes.
+//! [`problems`] (objects that cannot be decoded). [`mesh`]: what sidecars need. [`labels`]: what
+//! the labels of Services mean. `observed` holds what the API server has of the objects that the
+//! controller writes.
 
 mod gateways;
+mod labels;
 mod local;
 mod mesh;
 mod problems;
@@ -17,6 +19,7 @@ use agent_objects::{LocalObjects, ObjectKey, Verdict};
 use federation_model::ServiceId;
 
 use self::gateways::GatewayIndex;
+use self::labels::LabelIndex;
 use self::local::LocalIndex;
 use self::mesh::MeshIndex;
 use self::problems::{Invalid, ObjectProblems};
@@ -77,6 +80,7 @@ pub(super) struct Index {
     pub(super) local: LocalIndex,
     pub(super) observed: ObservedObjects,
     pub(super) gateways: GatewayIndex,
+    pub(super) labels: LabelIndex,
     pub(super) mesh: MeshIndex,
     pub(super) problems: ObjectProblems,
 }
@@ -92,6 +96,7 @@ impl Index {
             local: snapshot.map(LocalIndex::from_snapshot).unwrap_or_default(),
             observed: ObservedObjects::default(),
             gateways: GatewayIndex::new(gateway_service),
+            labels: LabelIndex::default(),
             mesh: MeshIndex::new(sidecars),
             problems: ObjectProblems::default(),
         }
@@ -119,11 +124,12 @@ impl Index {
         }
     }
 
-    /// Records that sidecars need the new endpoints of the Service that the slice belonged to, and
-    /// of the one that it belongs to now.
+    /// Records that the Service that the slice belonged to has new endpoints, and so has the one
+    /// that it belongs to now.
     pub(super) fn slice_changed(&mut self, key: &ObjectKey, service: Option<&ServiceId>) {
         for service in self.local.slice_service(key).into_iter().chain(service) {
             self.mesh.endpoints_changed(service);
+            self.labels.service_changed(service);
         }
     }
 

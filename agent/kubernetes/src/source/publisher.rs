@@ -7,9 +7,11 @@ use std::time::{Duration, Instant};
 use agent_mcs::observed::Capabilities;
 use agent_objects::source_state::{Problem, Severity, SourceState};
 use agent_objects::{Kind, LocalObjects, Resource, ServiceExport};
-use federation_model::{Namespace, ServiceId};
+use federation_model::Namespace;
+use k8s_openapi::api::core::v1::Service;
 use tokio::sync::{mpsc, watch};
 
+use super::SourceOptions;
 use super::board::{Board, Progress};
 use super::discovery::Routes;
 use super::feeds::FeedSenders;
@@ -61,19 +63,21 @@ enum Loaded {
 
 impl Publisher {
     pub(super) fn new(
-        gateway_service: Option<ServiceId>,
-        sidecars: bool,
+        options: &SourceOptions,
         snapshot: Option<Snapshot>,
         feeds: FeedSenders,
         status: SourceStatus,
         metrics: Metrics,
     ) -> Self {
+        let mut index = Index::new(
+            options.gateway_service.clone(),
+            options.sidecars,
+            snapshot.as_ref().map(|snapshot| &snapshot.objects),
+        );
+        index.labels.settings = options.labels.clone();
+
         Self {
-            index: Index::new(
-                gateway_service,
-                sidecars,
-                snapshot.as_ref().map(|snapshot| &snapshot.objects),
-            ),
+            index,
             snapshot,
             board: Board::default(),
             served: None,
@@ -128,6 +132,7 @@ impl Publisher {
                 touched = touched.and(self.apply(message));
             }
 
+            touched = touched.and(self.index.update_labels());
             self.publish(touched, &routes, &live);
             for at in received {
                 self.metrics.published(at.elapsed());
@@ -299,14 +304,19 @@ impl Publisher {
 
         let capabilities = self.capabilities();
         let complete = self.served.is_some() && self.board.is_complete();
+        let exports_by_label = self.index.labels.starts_exports()
+            && !self.board.is_denied(&Namespace::RESOURCE)
+            && !self.board.is_denied(&Service::RESOURCE);
         let observed = &mut self.index.observed;
 
         if touched.observed
+            || observed.exports_by_label != exports_by_label
             || observed.capabilities != capabilities
             || observed.complete != complete
         {
             observed.capabilities = capabilities;
             observed.complete = complete;
+            observed.exports_by_label = exports_by_label;
             let mut observed = observed.clone();
             if self.board.is_denied(&Namespace::RESOURCE) {
                 observed.namespaces = self.used_namespaces();
@@ -353,6 +363,7 @@ impl Publisher {
 
         let mut problems = problems::of_watches(&self.board, self.discovery_error.as_ref(), stale);
         problems.extend(self.index.problems.report());
+        problems.extend(self.index.labels.problems());
         if problems == self.problems {
             return false;
         }

@@ -49,6 +49,7 @@ impl Running {
             gateway_service: gateway.map(|id| id.parse().unwrap()),
             sidecars: false,
             cluster_domain: Default::default(),
+            labels: Default::default(),
             snapshot: directory.path().join("snapshot"),
         };
 

@@ -1,8 +1,10 @@
 //! Derived Services: they give an import an address that the kube-proxy of every node forwards.
 
+use std::collections::BTreeSet;
+
 use agent_imports::pod_access::{AddressMode, LocalPath, Withheld};
 use federation_model::export::{Protocol, SessionAffinity};
-use federation_model::{ExportKind, ServiceId, ServicePort};
+use federation_model::{ExportKind, Import, ServiceId, ServicePort};
 
 use super::imports::vips;
 use super::services::ImportedService;
@@ -39,23 +41,17 @@ pub(super) fn derived(
         };
     }
 
-    let forwarded = service
-        .import
-        .ports
-        .iter()
-        .filter(|merged| merged.port.protocol != Protocol::Sctp);
+    let existing = observed
+        .derived
+        .get(&name)
+        .and_then(|existing| existing.content.as_ref());
 
-    let mut ports: Vec<ServicePort> = forwarded.map(|merged| derived_port(&merged.port)).collect();
-    ports.sort_by_key(|port| (port.port, port.protocol));
+    let ports = derived_ports(service.import, existing);
     let vips = vips(service, input);
     if ports.is_empty() || vips.is_empty() {
         return None;
     }
 
-    let existing = observed
-        .derived
-        .get(&name)
-        .and_then(|existing| existing.content.as_ref());
     let had_vips = existing.is_some_and(|existing| existing.kind == DerivedKind::LoadBalancer);
     let access = input.access(service.id);
 
@@ -104,13 +100,38 @@ fn choose_name(import: &ServiceId, mode: AddressMode, observed: &ObservedObjects
     }
 }
 
-fn derived_port(port: &ServicePort) -> ServicePort {
-    ServicePort {
-        name: names::derived_port_name(port),
-        app_protocol: port
-            .app_protocol
-            .clone()
-            .filter(|text| metadata::is_qualified_name(text)),
-        ..port.clone()
+/// The TCP and UDP ports of the import. A port has the name that it has in the import, with three
+/// exceptions: it has no name, that name is not free, or clients may already use its numbered name.
+fn derived_ports(import: &Import, existing: Option<&DerivedContent>) -> Vec<ServicePort> {
+    let all = import.ports.iter().map(|merged| &merged.port);
+    let forwarded: Vec<_> = all.filter(|it| it.protocol != Protocol::Sctp).collect();
+    let mut taken: BTreeSet<_> = forwarded
+        .iter()
+        .filter_map(|port| names::numbered_port_name(port))
+        .collect();
+
+    let mut ports = Vec::new();
+    for port in forwarded {
+        let numbered = names::numbered_port_name(port);
+        let mut existing_ports = existing.iter().flat_map(|service| &service.ports);
+        let keeps_numbered = existing_ports.any(|it| it.name == numbered);
+
+        let name = match &port.name {
+            Some(own) if !keeps_numbered && !taken.contains(own) => Some(own.clone()),
+            _ => numbered,
+        };
+        taken.extend(name.clone());
+
+        ports.push(ServicePort {
+            name,
+            app_protocol: port
+                .app_protocol
+                .clone()
+                .filter(|text| metadata::is_qualified_name(text)),
+            ..port.clone()
+        });
     }
+
+    ports.sort_by_key(|port| (port.port, port.protocol));
+    ports
 }

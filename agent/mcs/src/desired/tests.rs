@@ -268,7 +268,7 @@ exports:
 
     assert_eq!(
         names,
-        ["p80", "p9000"],
+        ["p80", "admin"],
         "all ports of a Service with several ports need a name"
     );
 
@@ -285,8 +285,8 @@ exports:
 
     for DesiredSlice { content, .. } in desired.slices.values() {
         let expected = match &content.role {
-            SliceRole::Derived { .. } | SliceRole::Direct { .. } => {
-                (vec!["p80".to_owned(), "p9000".to_owned()], true)
+            SliceRole::Derived { .. } | SliceRole::Direct { .. } | SliceRole::Failover { .. } => {
+                (vec!["p80".to_owned(), "admin".to_owned()], true)
             }
             SliceRole::Mcs { source, .. } if source.as_str() == "west" => {
                 (vec!["http".to_owned()], true)

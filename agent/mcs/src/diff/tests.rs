@@ -148,11 +148,11 @@ fn derived_service_is_recreated_if_apply_cannot_correct_it() {
         ("selector", json!({"app": "x"})),
         (
             "ports",
-            json!([{"name": "p80", "port": 80, "protocol": "TCP"}, {"name": "x", "port": 9, "protocol": "TCP"}]),
+            json!([{"name": "http", "port": 80, "protocol": "TCP"}, {"name": "x", "port": 9, "protocol": "TCP"}]),
         ),
         (
             "ports",
-            json!([{"name": "p80", "port": 81, "protocol": "TCP"}]),
+            json!([{"name": "http", "port": 81, "protocol": "TCP"}]),
         ),
     ] {
         let (input, mut api) = reconciled();

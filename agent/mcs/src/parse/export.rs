@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use agent_objects::service_labels::is_applied_by_user;
 use federation_model::ServiceId;
 
 use super::{conditions, meta};
@@ -26,10 +27,11 @@ pub fn export(
     ];
 
     let observed = conditions::conditions(given, &kinds);
-    let export = meta::observed_object(
+    let mut export = meta::observed_object(
         &object.metadata,
         (MANAGED_BY, MANAGED_BY_VALUE),
         Some(observed),
     );
+    Arc::make_mut(&mut export).managed &= !is_applied_by_user(&object.metadata);
     Some((meta::service_id(&object.metadata)?, export))
 }

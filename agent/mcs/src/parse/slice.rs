@@ -11,8 +11,8 @@ use super::import::{family, protocol};
 use super::meta;
 use crate::content::{SliceContent, SliceEndpoint, SlicePort, SliceRole};
 use crate::names::{
-    DIRECT, MCS_SERVICE_NAME, MCS_SOURCE_CLUSTER, SERVICE_NAME, SLICE_MANAGED_BY,
-    SLICE_MANAGED_BY_VALUE,
+    DIRECT, FAILOVER_ENDPOINTS, MCS_SERVICE_NAME, MCS_SOURCE_CLUSTER, SERVICE_NAME,
+    SLICE_MANAGED_BY, SLICE_MANAGED_BY_VALUE,
 };
 use crate::observed::{ObjectName, ObservedObject};
 
@@ -64,6 +64,13 @@ fn role(name: &ObjectName, meta: &ObjectMeta) -> Option<SliceRole> {
                 service,
                 source: source.parse().ok()?,
             })
+        }
+        _ if meta::label(meta, FAILOVER_ENDPOINTS).is_some() => {
+            let service = ServiceId {
+                namespace: name.namespace.clone(),
+                name: meta::label(meta, SERVICE_NAME)?.parse().ok()?,
+            };
+            Some(SliceRole::Failover { service })
         }
         _ => {
             let service = meta::label(meta, SERVICE_NAME)?.to_owned();

@@ -1,4 +1,4 @@
-//! The status of ServiceExports.
+//! Generated ServiceExports, and the status of all ServiceExports.
 
 use federation_model::ServiceId;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -6,7 +6,24 @@ use serde_json::{Value, json};
 
 use super::{conditions, mcs_version, name_metadata};
 use crate::content::Condition;
+use crate::names::{MANAGED_BY, MANAGED_BY_VALUE};
 use crate::observed::{McsVersion, ObservedCondition, ObservedObject};
+
+/// It has no label of the Service, because a GitOps tool would take it for one of its objects.
+pub(super) fn body(version: McsVersion, id: &ServiceId, service_uid: &str) -> Value {
+    json!({
+        "apiVersion": mcs_version(version),
+        "kind": "ServiceExport",
+        "metadata": {
+            "namespace": id.namespace,
+            "name": id.name,
+            "labels": { MANAGED_BY: MANAGED_BY_VALUE },
+            "ownerReferences": [
+                { "apiVersion": "v1", "kind": "Service", "name": id.name, "uid": service_uid },
+            ],
+        },
+    })
+}
 
 pub(super) fn status(
     version: McsVersion,

@@ -6,8 +6,8 @@ use super::{object, owned_metadata, put};
 use crate::action::Owner;
 use crate::content::{SliceContent, SliceEndpoint, SlicePort, SliceRole};
 use crate::names::{
-    DIRECT, MANAGED_BY_VALUE, MCS_SERVICE_NAME, MCS_SOURCE_CLUSTER, PROXY_NAME, SERVICE_NAME,
-    SLICE_MANAGED_BY, SLICE_MANAGED_BY_VALUE,
+    DIRECT, FAILOVER_ENDPOINTS, MANAGED_BY_VALUE, MCS_SERVICE_NAME, MCS_SOURCE_CLUSTER, PROXY_NAME,
+    SERVICE_NAME, SLICE_MANAGED_BY, SLICE_MANAGED_BY_VALUE,
 };
 use crate::observed::{McsVersion, ObjectName};
 
@@ -34,6 +34,11 @@ fn labels_and_endpoints(content: &SliceContent) -> Value {
         SliceRole::Direct { service } => {
             json!({ SLICE_MANAGED_BY: SLICE_MANAGED_BY_VALUE, SERVICE_NAME: service, DIRECT: "true" })
         }
+        SliceRole::Failover { service } => json!({
+            SLICE_MANAGED_BY: SLICE_MANAGED_BY_VALUE,
+            SERVICE_NAME: service.name.as_str(),
+            FAILOVER_ENDPOINTS: "true",
+        }),
         SliceRole::Mcs { service, source } => json!({
             SLICE_MANAGED_BY: SLICE_MANAGED_BY_VALUE,
             MCS_SERVICE_NAME: service.name.as_str(),

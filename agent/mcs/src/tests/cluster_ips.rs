@@ -339,11 +339,11 @@ fn slices_list_preferred_pods_for_their_ports_and_the_gateways_for_the_others() 
 
     assert_eq!(
         slices_with_pod(&[80, 81]),
-        [json!(["10.1.0.1", "p80"]), json!([null, null])]
+        [json!(["10.1.0.1", "a"]), json!([null, null])]
     );
     assert_eq!(
         slices_with_pod(&[80]),
-        [json!(["10.9.0.1", "p81"]), json!(["10.1.0.1", "p80"])]
+        [json!(["10.9.0.1", "b"]), json!(["10.1.0.1", "a"])]
     );
 }
 
@@ -378,10 +378,30 @@ fn network_policy_and_pods_apply_before_the_catalog_is_confirmed() {
         "Local",
         "the VIP must not hide the client"
     );
-    assert_eq!(field(&store, SLICE, "/ports/0/name"), "p81");
+    assert_eq!(field(&store, SLICE, "/ports/0/name"), "b");
 
     input.direct = Arc::default();
     store.reconcile(&input);
     assert!(store.get(&format!("{SLICE}-1")).is_none());
     assert_eq!(field(&store, SLICE, "/ports/0/name"), "p80");
+}
+
+#[test]
+fn ports_have_the_names_of_the_import_unless_they_already_have_numbered_names() {
+    let (input, mut store) = cluster("", AddressMode::ClusterIp { keep_vips: false });
+    let names = |store: &Store, key| {
+        let object = store.get(key).unwrap();
+        let ports = object.get("ports").unwrap_or(&object["spec"]["ports"]);
+        [0, 1].map(|index| ports[index]["name"].as_str().unwrap().to_owned())
+    };
+
+    store.reconcile(&input);
+    assert_eq!(names(&store, READABLE), ["a", "b"]);
+    assert_eq!(names(&store, SLICE), ["a", "b"]);
+
+    store.edit(READABLE, |it| it["spec"]["ports"][0]["name"] = json!("p80"));
+    store.reconcile(&input);
+    assert_eq!(names(&store, READABLE), ["p80", "b"]);
+    assert_eq!(names(&store, SLICE), ["p80", "b"]);
+    assert_eq!(ports_in_use(&store.observe()), *input.listen_ports);
 }

@@ -99,8 +99,9 @@ impl Store {
 fn validate(body: &Value) {
     for (key, value) in body["metadata"]["labels"].as_object().into_iter().flatten() {
         let label = BTreeMap::from([(key.clone(), value.as_str().unwrap().to_owned())]);
-        let marker =
-            key == names::DIRECT || (key == names::MANAGED_BY && value == names::MANAGED_BY_VALUE);
+        let marker = key == names::DIRECT
+            || key == names::FAILOVER_ENDPOINTS
+            || (key == names::MANAGED_BY && value == names::MANAGED_BY_VALUE);
         assert!(
             marker || metadata::importable_labels(&label) == label,
             "{key}: {value}"

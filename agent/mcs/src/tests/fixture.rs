@@ -252,6 +252,8 @@ pub(crate) fn input(federation: &Federation) -> Input {
             .unwrap_or_else(|| ["10.9.0.1".parse().unwrap()].into()),
         listen_ports: ports.ports(),
         direct: Arc::default(),
+        remote: Arc::default(),
+        creatable_namespaces: Arc::default(),
     }
 }
 

@@ -15,10 +15,9 @@ use super::selection::{Selector, TargetRef, policy_selection};
 use super::shared_spec::shared_text;
 use super::{Manifest, Metadata, security_resource};
 use crate::list::List;
+use crate::sharing::SHARE;
 use crate::{Document, FieldPath, Finding, Kind, Resource};
 
-/// Label of an AuthorizationPolicy: with `clusterset`, it applies in all clusters.
-const SHARE: &str = "isthmus.dev/share";
 /// Maximum number of entries of each list.
 const MAX: usize = 1_000;
 

@@ -10,6 +10,7 @@ use super::selection::Selector;
 use super::traffic_policy::Policies;
 use super::{Manifest, resource};
 use crate::list::List;
+use crate::sharing::shared_spec;
 use crate::{Document, FieldPath, Finding, Kind, Resource};
 
 #[derive(Deserialize)]
@@ -95,6 +96,7 @@ impl Kind for DestinationRule {
             ports: spec.traffic_policy.ports,
             subsets: spec.subsets.0,
             created: metadata.creation_timestamp.unwrap_or_default(),
+            shared: shared_spec(document)?,
         })
     }
 }

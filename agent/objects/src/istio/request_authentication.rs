@@ -84,6 +84,10 @@ impl JwtRule {
             return invalid("issuer", "is empty: only a rule with jwksUri needs none");
         }
 
+        if self.output_claim_to_headers.iter().any(|it| it.claim.is_empty()) {
+            return invalid("outputClaimToHeaders", "has an empty claim");
+        }
+
         let is_url = |url: &str| url.starts_with("https://") || url.starts_with("http://");
         let keys = match (self.jwks.is_empty(), self.jwks_uri.is_empty()) {
             (false, false) => return invalid("jwks", "cannot be combined with jwksUri"),

@@ -211,6 +211,7 @@ impl Rules {
             tcp,
             delegations,
             for_gateways: None,
+            shared: None,
         }
     }
 }

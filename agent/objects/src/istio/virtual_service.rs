@@ -1,6 +1,7 @@
 //! `VirtualService`: routes for requests and connections to services and gateways.
 
 use std::num::NonZeroU16;
+use std::sync::Arc;
 
 use agent_policy::{
     ClientMatch, ClusterDomain, Destination, Hostname, HttpRoutes, HttpRule, Order, Parent, TcpRule,
@@ -16,6 +17,7 @@ use super::tcp_route::TcpRoute;
 use super::tls_route::TlsRoute;
 use super::{Manifest, resource};
 use crate::list::List;
+use crate::sharing::shared_spec;
 use crate::{Document, FieldPath, Finding, Kind, ObjectKey, Resource};
 
 /// Maximum number of rules.
@@ -45,6 +47,9 @@ pub struct VirtualService {
     /// What it says to gateways.
     #[serde(default)]
     pub for_gateways: Option<Box<ForGateways>>,
+    /// Its `spec` as JSON, if it also applies in other clusters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shared: Option<Arc<str>>,
 }
 
 /// The part of a VirtualService for gateways.
@@ -139,6 +144,7 @@ impl Kind for VirtualService {
 
         let no_rules = Rules::default();
         let mut service = if is_for_sidecars { &rules } else { &no_rules }.at(&None, routes);
+        service.shared = shared_spec(document)?;
 
         if !names.is_empty() || is_delegate {
             let hosts = hostnames(hosts, is_delegate)?;

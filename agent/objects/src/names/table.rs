@@ -17,13 +17,22 @@ pub(super) struct Setting {
 const EXPORT: &[&str] = &["ServiceExport"];
 const GATEWAY: &[&str] = &["Gateway"];
 const POD: &[&str] = &["Pod"];
+const SHARED: &[&str] = &[
+    "AuthorizationPolicy",
+    "HTTPRoute",
+    "GRPCRoute",
+    "VirtualService",
+    "DestinationRule",
+];
 
 #[rustfmt::skip]
 pub(super) const SETTINGS: &[Setting] = &[
     setting("inject", Label, &["Pod", "Namespace"]).one_of(&["enabled", "disabled"]),
     setting("dataplane-mode", Label, &["Pod", "Namespace"]).one_of(&["ambient", "none"]),
     setting("use-waypoint", Label, &["Pod", "Service", "Namespace"]),
-    setting("share", Label, &["AuthorizationPolicy"]),
+    setting("export", Label, &["Service", "Namespace"]).one_of(&["true", "false"]),
+    setting("cluster-local", Label, &["Service", "Namespace"]).one_of(&["failover", "none"]),
+    setting("share", Label, SHARED).one_of(&["clusterset"]),
     setting("mtls", Annotation, EXPORT),
     setting("scope", Annotation, EXPORT),
     setting("identities", Annotation, EXPORT),
@@ -60,6 +69,7 @@ pub(super) const WRITTEN: &[&str] = &[
     "content",
     "corefile",
     "direct",
+    "failover-endpoints",
     "fixed-replicas",
     "gateway",
     "keeps-connections",

@@ -3,10 +3,13 @@
 
 use agent_exports::findings::{self, Cluster};
 use agent_inject::options::PodOptions;
+use agent_objects::Kind;
 use agent_objects::names::Metadata;
+use agent_objects::service_labels::{ExportByLabel, LabelSettings, Labels};
 use agent_objects::source_state::Problem;
 use agent_objects::{Document, FieldPath, Finding, KINDS, LocalObjects};
 use agent_policy::ClusterDomain;
+use k8s_openapi::api::core::v1::Service;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -26,7 +29,8 @@ const UNCHECKED_KINDS: [&str; 4] = [
     "Endpoints",
 ];
 
-/// Checks ServiceExports, FailoverPolicies, TrafficOverrides and the annotations of Gateways.
+/// Checks ServiceExports, FailoverPolicies, TrafficOverrides, the annotations of Gateways and the
+/// labels of Services.
 pub fn check(objects: &LocalObjects, cluster: Option<Cluster<'_>>) -> Vec<Problem> {
     let mut problems = findings::of_resources(objects, cluster);
     problems.extend(clusterset::check(
@@ -35,6 +39,21 @@ pub fn check(objects: &LocalObjects, cluster: Option<Cluster<'_>>) -> Vec<Proble
     ));
     for (key, gateway) in &objects.gateways {
         problems.extend(global::check_annotations(key, gateway));
+    }
+
+    // The settings of the cluster and the labels of its namespaces are unknown.
+    let labels = LabelSettings {
+        export_by_label: ExportByLabel::Services,
+        system_namespace: None,
+    };
+    for (id, service) in &objects.services {
+        for finding in labels.decide(id, service, Labels::default()).findings {
+            problems.push(Problem::ignored_metadata(
+                &Service::RESOURCE,
+                id.into(),
+                finding,
+            ));
+        }
     }
 
     problems

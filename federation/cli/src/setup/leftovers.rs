@@ -1,5 +1,8 @@
 //! Removes what agents and the CLI have written, which `helm uninstall` does not know.
 
+use std::collections::BTreeMap;
+
+use agent_objects::service_labels::{LabeledExport, is_applied_by_user};
 use futures::future::try_join_all;
 
 use super::agent::NODE_NAMESPACE_LABEL;
@@ -26,7 +29,7 @@ pub(crate) async fn remove(cluster: &Cluster) -> Result<(), Failure> {
         &[
             "endpointslices",
             "--all-namespaces",
-            "--selector=endpointslice.kubernetes.io/managed-by=machines.isthmus.dev",
+            "--selector=endpointslice.kubernetes.io/managed-by in (isthmus.dev,machines.isthmus.dev)",
         ],
         &["clusterproperties.about.k8s.io", OF_AGENT],
         &[
@@ -48,9 +51,32 @@ pub(crate) async fn remove(cluster: &Cluster) -> Result<(), Failure> {
         &["persistentvolumeclaims", &of_server],
     ];
 
-    try_join_all(deletions.map(|arguments| cluster.delete(arguments)))
-        .await
-        .map(drop)
+    try_join_all(deletions.map(|arguments| cluster.delete(arguments))).await?;
+    remove_generated_exports(cluster).await
+}
+
+/// Deletes the ServiceExports that labels have started.
+async fn remove_generated_exports(cluster: &Cluster) -> Result<(), Failure> {
+    const KIND: &str = "serviceexports.multicluster.x-k8s.io";
+    let arguments = [KIND, "--all-namespaces", OF_AGENT, "--show-managed-fields"];
+    let exports: Vec<LabeledExport> = cluster.list(&arguments).await?;
+
+    let mut by_namespace: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for LabeledExport { metadata } in &exports {
+        if !is_applied_by_user(metadata)
+            && let (Some(namespace), Some(name)) = (&metadata.namespace, &metadata.name)
+        {
+            by_namespace
+                .entry(namespace)
+                .or_insert(vec![KIND])
+                .push(name);
+        }
+    }
+
+    for (namespace, arguments) in by_namespace {
+        cluster.in_namespace(namespace).delete(&arguments).await?;
+    }
+    Ok(())
 }
 
 /// Deletes the namespaces that the CLI has created for DaemonSets, if they are empty.

@@ -7,11 +7,13 @@ mod capacity;
 mod causes;
 mod command;
 mod endpoints;
+mod local_name;
 mod paths;
 mod text;
 
 use std::collections::BTreeMap;
 
+use federation_health::diagnostics::LocalName;
 use federation_health::{CallHealth, HealthState};
 use federation_model::capacity::ClientLoads;
 use federation_model::export::Protocol;
@@ -63,6 +65,9 @@ pub struct Explanation {
     /// What explains an unexpected result.
     #[serde(flatten)]
     pub causes: Causes,
+    /// What the client cluster reports about its own Service with this name.
+    #[serde(skip)]
+    local_name: Option<LocalName>,
 }
 
 /// Whether a service is reachable from a cluster.
@@ -294,6 +299,11 @@ pub fn report(
             .collect(),
         ports,
         causes: Causes::find(all, service, from, outcome, unhealthy),
+        local_name: all
+            .diagnostics
+            .get(from)
+            .and_then(|it| it.local_names.get(service))
+            .cloned(),
     }
 }
 

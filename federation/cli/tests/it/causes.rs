@@ -6,6 +6,7 @@ use federation_cli::arguments::TargetArgs;
 use federation_cli::catalog::CatalogView;
 use federation_cli::output::Report;
 use federation_cli::verbs::{dns, explain};
+use federation_health::diagnostics::LocalName;
 use federation_health::diagnostics::{ExportNote, PortMapping};
 use federation_health::{CallHealth, Cause, Diagnostics, HealthState, IgnoredResource};
 use federation_model::policy::Scope;
@@ -219,4 +220,35 @@ fn local_name_without_local_endpoints_is_not_reachable() {
     let summary = "whoami.demo.svc.cluster.local has no ready endpoints in cluster east";
     assert!(text.starts_with(summary), "{text}");
     assert!(output(&all, &visible_to("east"), "whoami.demo").contains("is reachable"));
+}
+
+#[test]
+fn explain_says_where_a_name_with_the_failover_label_leads() {
+    let headless = LocalName::Unsupported("the Service is headless".to_owned());
+    for (name, expected) in [
+        (
+            LocalName::LocalPods,
+            "drains, fences and weights do not move",
+        ),
+        (
+            LocalName::OtherClusters,
+            "has failed over to the other clusters",
+        ),
+        (
+            LocalName::Unavailable,
+            "has no ready endpoints in cluster east",
+        ),
+        (
+            headless,
+            "does not fail over, because the Service is headless",
+        ),
+    ] {
+        let reported = Diagnostics {
+            local_names: [(parse("demo/whoami"), name)].into(),
+            ..Diagnostics::default()
+        };
+        let all = reporting("east", reported);
+        let text = output(&all, &visible_to("east"), "whoami.demo.svc.cluster.local");
+        assert!(text.contains(expected), "{text}");
+    }
 }

@@ -59,6 +59,10 @@ impl Rule {
                     Scope::Secrets
                 } else if scope == Scope::KubeSystem && resource == "deployments" {
                     Scope::DnsRestart
+                } else if resource == "serviceexports" && self.verbs == ["create", "delete"] {
+                    Scope::ExportByLabel
+                } else if resource == "namespaces" && self.verbs == ["create"] {
+                    Scope::NewNamespaces
                 } else {
                     scope
                 };
@@ -173,7 +177,11 @@ fn required(all: bool) -> BTreeSet<Permission> {
     let is_required = |scope: Scope| {
         all || matches!(
             scope,
-            Scope::Cluster | Scope::OwnNamespace | Scope::Replicas | Scope::Validation
+            Scope::Cluster
+                | Scope::OwnNamespace
+                | Scope::Replicas
+                | Scope::Validation
+                | Scope::ExportByLabel
         )
     };
 
@@ -197,7 +205,10 @@ fn required(all: bool) -> BTreeSet<Permission> {
 
 #[test]
 fn chart_grants_agent_exactly_its_permissions() -> anyhow::Result<()> {
-    let objects = rendered::<Object>("agent-values.yaml", &["--set", "dns.restart=true"])?;
+    let objects = rendered::<Object>(
+        "agent-values.yaml",
+        &["--set", "dns.restart=true,imports.createNamespaces={shop}"],
+    )?;
     // The hook that removes the stub zone has the agent's permissions for the cluster's DNS, except
     // for creating objects.
     let (hook, agent): (Vec<Object>, Vec<Object>) = objects

@@ -10,12 +10,12 @@ use std::time::Duration;
 use agent_data_plane::ServicePortId;
 use agent_exports::LocalView;
 use agent_imports::PlanConfig;
-use agent_imports::pod_access::DirectEndpoints;
+use agent_imports::pod_access::{DirectEndpoints, RemoteTargets};
 use agent_ir::memo::{Derived, KeySet};
 use agent_ir::{Clusterset, Imports};
 use agent_kubernetes::source::LocalGateways;
 use agent_mcs::egress_ports::{EgressPorts, SavedPorts};
-use agent_mcs::{CatalogBuilder, Input, ObservedObjects, egress_ports};
+use agent_mcs::{CatalogBuilder, Input, NamespacePattern, ObservedObjects, egress_ports};
 use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
 use federation_model::named_gateway::OwnGateways;
@@ -57,6 +57,9 @@ pub(in crate::app) struct KubernetesPlanner {
     pub(in crate::app) pod_access: PodAccessTracker,
     /// From the last plan.
     pub(in crate::app) direct: Arc<DirectEndpoints>,
+    /// From the last plan.
+    pub(in crate::app) remote: Arc<RemoteTargets>,
+    pub(in crate::app) creatable_namespaces: Arc<[NamespacePattern]>,
     pub(in crate::app) catalogs: CatalogBuilder,
     pub(in crate::app) outputs: KubernetesOutputs,
     pub(in crate::app) metrics: KubernetesMetrics,
@@ -292,6 +295,7 @@ impl KubernetesPlanner {
                 && Arc::ptr_eq(&last.publish_states, &publish_states)
                 && Arc::ptr_eq(&last.listen_ports, &listen_ports)
                 && Arc::ptr_eq(&last.direct, &self.direct)
+                && Arc::ptr_eq(&last.remote, &self.remote)
                 && last.gateways == gateways.ready;
             if unchanged {
                 return false;
@@ -306,6 +310,8 @@ impl KubernetesPlanner {
                 gateways: gateways.ready.clone(),
                 listen_ports,
                 direct: Arc::clone(&self.direct),
+                remote: Arc::clone(&self.remote),
+                creatable_namespaces: Arc::clone(&self.creatable_namespaces),
             });
 
             true

@@ -60,6 +60,13 @@ impl LocalViewCache {
         }
     }
 
+    /// See [`LocalViewBuilder::follow_leader`].
+    pub(super) fn follow_leader(&mut self, view: &FederationView) {
+        if self.builder.follow_leader(view) {
+            self.source = None;
+        }
+    }
+
     /// Returns the same pointer if the exports did not change.
     pub(in crate::app) fn get(
         &mut self,

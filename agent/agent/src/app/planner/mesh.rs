@@ -119,6 +119,7 @@ impl MeshPlanner {
             has_changed |= self.export_inputs.update(source, mesh, &workloads);
         }
 
+        self.translator.adopt_routes(view, &facts.cluster);
         let sharing = self.export_inputs.with_policies(view);
         let shared = shared_policies(&sharing, &facts.cluster, source, self.objects.as_deref());
         has_changed |= shared != self.shared_policies;

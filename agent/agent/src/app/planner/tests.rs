@@ -46,6 +46,8 @@ fn fixture() -> Fixture {
         gateways: BTreeSet::new(),
         listen_ports: Arc::default(),
         direct: Arc::default(),
+        remote: Arc::default(),
+        creatable_namespaces: Arc::default(),
     }));
 
     let outputs = KubernetesOutputs {
@@ -71,6 +73,8 @@ fn fixture() -> Fixture {
         objects_complete: false,
         pod_access: PodAccessTracker::new(Default::default(), false),
         direct: Arc::default(),
+        remote: Arc::default(),
+        creatable_namespaces: Arc::default(),
         catalogs: CatalogBuilder::default(),
         outputs,
         metrics: KubernetesMetrics::register(&mut Registry::default()),

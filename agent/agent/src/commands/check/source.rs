@@ -43,6 +43,7 @@ pub(super) async fn kubernetes(
         sidecars: config.sidecars.is_some(),
         cluster_domain: cluster_domain.clone(),
         snapshot: directory.join("objects.snapshot"),
+        ..SourceOptions::default()
     };
 
     match KubernetesSource::open(client.clone(), options, &mut Registry::default()) {

@@ -6,6 +6,7 @@ use agent_kubernetes::Client;
 use agent_kubernetes::coredns::RestartPolicy;
 use agent_kubernetes::permissions::{self, IDENTITY_SECRET, Scope};
 use agent_kubernetes::secrets::SecretStore;
+use agent_objects::service_labels::ExportByLabel;
 use federation_kit::exit::chain;
 use federation_kit::grpc::connect_tcp;
 use federation_trust::lifetime::unix_seconds;
@@ -34,7 +35,7 @@ pub(super) async fn permissions(client: &Client, config: &KubernetesConfig, repo
         .and_then(|sidecars| sidecars.ingress.as_ref())
         .map(|_| Scope::Ingress);
 
-    let optional: Vec<Scope> = coredns
+    let mut optional: Vec<Scope> = coredns
         .into_iter()
         .flatten()
         .chain(config.webhook_address().map(|_| Scope::Validation))
@@ -49,6 +50,12 @@ pub(super) async fn permissions(client: &Client, config: &KubernetesConfig, repo
         )
         .chain(config.replica.as_ref().map(|_| Scope::Replicas))
         .collect();
+    if config.export_by_label != ExportByLabel::Off {
+        optional.push(Scope::ExportByLabel);
+    }
+    if !config.imports.create_namespaces.is_empty() {
+        optional.push(Scope::NewNamespaces);
+    }
 
     match permissions::missing_permissions(client, &config.namespace, &optional).await {
         Ok(missing) if missing.is_empty() => {

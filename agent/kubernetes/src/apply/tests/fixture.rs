@@ -63,6 +63,8 @@ pub(crate) fn input(services: usize, port: u16) -> Input {
         clusterset: "example".parse().unwrap(),
         families: vec![IpFamily::IPv4],
         direct: Arc::default(),
+        remote: Arc::default(),
+        creatable_namespaces: Arc::default(),
         catalog: CatalogBuilder::default().build(
             &"east".parse().unwrap(),
             &view,

@@ -16,6 +16,7 @@ use super::local::LocalIndex;
 pub(in crate::source) struct MeshIndex {
     enabled: bool,
     cluster_ips: HashMap<ServiceId, Vec<IpAddr>>,
+    with_failover_label: BTreeSet<ServiceId>,
     objects: MeshObjects,
     /// Services that changed since the last [`update`](Self::update).
     changed_services: BTreeSet<ServiceId>,
@@ -59,6 +60,18 @@ impl MeshIndex {
     ) {
         if self.enabled {
             self.objects_changed |= self.objects.derived_services.set(id, cluster_ips.cloned());
+        }
+    }
+
+    pub(super) fn set_failover_label(&mut self, id: &ServiceId, has_label: bool) {
+        let has_changed = if has_label {
+            self.with_failover_label.insert(id.clone())
+        } else {
+            self.with_failover_label.remove(id)
+        };
+
+        if has_changed {
+            self.endpoints_changed(id);
         }
     }
 
@@ -167,7 +180,10 @@ impl MeshIndex {
 
             let service = match service {
                 None | Some(Ok(None)) => None,
-                Some(Ok(Some(service))) => Some(Arc::new(service)),
+                Some(Ok(Some(service))) => Some(Arc::new(MeshService {
+                    has_failover_label: self.with_failover_label.contains(&id),
+                    ..service
+                })),
                 Some(Err(error)) => {
                     tracing::warn!(service = %id, %error, "sidecars keep the last valid state of a Service");
                     continue;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use agent_inject::ProxyUser;
+use agent_objects::service_labels::Labels;
 use agent_objects::{Document, Finding, Kind, ObjectKey, Resource, decode};
 use federation_model::Namespace;
 use serde::Deserialize;
@@ -73,6 +74,9 @@ impl WatchedKind for Namespaces {
 /// `metadata` is `None` if the namespace does not exist.
 fn set(index: &mut Index, name: &Namespace, metadata: Option<Metadata>) -> Touched {
     let exists = metadata.is_some();
+    let labels = metadata.as_ref().map(|it| Labels::read(&it.labels));
+    let by_labels = index.set_namespace_labels(name, labels.unwrap_or_default());
+
     let user = metadata
         .as_ref()
         .and_then(|metadata| ProxyUser::of_namespace(&metadata.annotations));
@@ -94,6 +98,6 @@ fn set(index: &mut Index, name: &Namespace, metadata: Option<Metadata>) -> Touch
     Touched {
         local,
         observed: set(&mut index.observed.namespaces),
-        ..Touched::default()
+        ..by_labels
     }
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use agent_mcs::content::DerivedContent;
 use agent_mcs::observed::{ObjectName, ObservedObject};
 use agent_mcs::parse;
+use agent_objects::service_labels::{CLUSTER_LOCAL, EXPORT};
 use agent_objects::{DerivedService, Document, Finding, Kind, ObjectKey, Resource, decode, names};
 use agent_translate::cluster::waypoint_labels;
 use federation_model::ServiceId;
@@ -101,6 +102,7 @@ impl WatchedKind for Services {
             };
             let gateways = index.gateways.set_service(&id, exportable.as_ref());
             index.mesh.set_service(&id, cluster_ips);
+            index.labels.service_changed(&id);
 
             let addresses = set_derived(index, &id, derived);
             let local = match exportable {
@@ -125,6 +127,7 @@ impl WatchedKind for Services {
 
         let gateways = index.gateways.set_service(&id, None);
         index.mesh.set_service(&id, None);
+        index.labels.service_changed(&id);
 
         let local = index.local.remove_service(&id) | set_derived(index, &id, None);
         Touched {
@@ -197,6 +200,7 @@ fn reduced(service: Service) -> Service {
         cluster_ips: spec
             .cluster_ips
             .filter(|ips| ips.first().is_some_and(|ip| ip == "None")),
+        external_ips: spec.external_ips,
         external_name: spec.external_name,
         external_traffic_policy: spec.external_traffic_policy,
         ports: spec.ports,
@@ -224,13 +228,20 @@ fn reduced(service: Service) -> Service {
     labels.extend(waypoint_labels(&service.metadata));
 
     let ObjectMeta {
-        namespace, name, ..
+        namespace,
+        name,
+        uid,
+        labels: all_labels,
+        ..
     } = service.metadata;
+    let all_labels = all_labels.into_iter().flatten();
+    labels.extend(all_labels.filter(|(key, _)| key == EXPORT || key == CLUSTER_LOCAL));
 
     Service {
         metadata: ObjectMeta {
             namespace,
             name,
+            uid,
             labels: Some(labels).filter(|labels| !labels.is_empty()),
             annotations: Some(annotations).filter(|annotations| !annotations.is_empty()),
             ..ObjectMeta::default()

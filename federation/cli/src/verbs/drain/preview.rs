@@ -1,5 +1,6 @@
 //! `drain --dry-run`: the simulation of a drain, and whether the servers would accept it.
 
+use federation_health::diagnostics::LocalName;
 use federation_model::DrainScope;
 use federation_model::drain::MAX_OVER_MILLIS;
 use federation_model::failover::scenario::Event;
@@ -9,6 +10,7 @@ use super::Request;
 use crate::catalog::CatalogView;
 use crate::failure::{Failure, Kind};
 use crate::output::Report;
+use crate::setup::abbreviate;
 use crate::verbs::simulate::{self, Simulation};
 
 /// What a drain would do.
@@ -19,6 +21,10 @@ pub struct Preview {
     pub simulation: Simulation,
     /// Whether the servers would accept the drain.
     pub accepted: bool,
+    /// The Services of the drained cluster that fail over under their own name, and have ready pods.
+    /// Their clients without a proxy stay.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub staying_local: Vec<String>,
 }
 
 impl Preview {
@@ -64,6 +70,7 @@ impl Preview {
         Ok(Self {
             accepted: request.force || simulation.stranded.is_empty(),
             simulation,
+            staying_local: staying_local(catalog, request),
         })
     }
 
@@ -78,6 +85,20 @@ impl Preview {
     }
 }
 
+fn staying_local(catalog: &CatalogView, request: &Request) -> Vec<String> {
+    let reported = catalog.diagnostics.get(&request.cluster);
+    let names = reported.into_iter().flat_map(|it| &it.local_names);
+
+    names
+        .filter(|(_, name)| **name == LocalName::LocalPods)
+        .filter(|(id, _)| match &request.scope {
+            DrainScope::Service(drained) => drained == *id,
+            DrainScope::Cluster | DrainScope::Zone(_) => true,
+        })
+        .map(|(id, _)| id.to_string())
+        .collect()
+}
+
 impl Report for Preview {
     fn to_text(&self) -> String {
         let verdict = match (self.accepted, self.simulation.stranded.is_empty()) {
@@ -86,9 +107,15 @@ impl Report for Preview {
             (false, _) => "reject this drain",
         };
 
-        format!(
-            "{}\nThe servers would {verdict}. Nothing has changed.\n",
-            self.simulation.to_text()
-        )
+        let mut text = self.simulation.to_text();
+        if !self.staying_local.is_empty() {
+            text.push_str(&format!(
+                "\nWarning: clients without a proxy keep using the ready local pods under the cluster.local names of {}. \
+                 To move them, scale these pods to zero.\n",
+                abbreviate(&self.staying_local)
+            ));
+        }
+
+        format!("{text}\nThe servers would {verdict}. Nothing has changed.\n")
     }
 }

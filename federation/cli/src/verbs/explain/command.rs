@@ -73,7 +73,7 @@ impl Explanation {
     pub fn for_target(mut self, target: &Target) -> Self {
         // The Service `NAME-clusterset` is in cluster.local too, but leads to all clusters.
         if target.is_cluster_local && self.host == target.service.host() {
-            self.judge_local_name();
+            self.judge_local_name(&target.service);
         }
 
         if !self.ports.is_empty()
@@ -85,28 +85,6 @@ impl Explanation {
         }
 
         self
-    }
-
-    /// The servers know the Service of the client cluster only if that cluster exports it.
-    fn judge_local_name(&mut self) {
-        let Self { host, from, .. } = self;
-        let own = self.exporters.iter().find(|it| it.cluster == *from);
-        let advice = format!("to reach other clusters, use {host}");
-
-        let note = match own.map(|own| own.ready) {
-            None => format!(
-                "a name in cluster.local resolves only if {from} has the Service itself; {advice}"
-            ),
-            Some(1..) => {
-                format!("a name in cluster.local leads only to the pods in {from}; {advice}")
-            }
-            Some(0) => {
-                self.outcome = Outcome::NoLocalEndpoints;
-                self.causes.next_step = Some(advice);
-                "only clients with a sidecar fail over under this name, and only with the chart value clusterLocalFailover".to_owned()
-            }
-        };
-        self.causes.notes.push(note);
     }
 
     /// Returns a failure with a next step if the service is not reachable.
