@@ -20,6 +20,12 @@ pub const EXPORT: &str = "isthmus.dev/export";
 /// other exporters. `none` excludes a Service.
 pub const CLUSTER_LOCAL: &str = "isthmus.dev/cluster-local";
 
+/// The label of the Services that a controller generates for ingress gateways and waypoints.
+const GATEWAY_NAME: &str = "gateway.networking.k8s.io/gateway-name";
+
+/// The labels of a Service that [`LabelSettings::decide`] reads.
+pub const READ_LABELS: [&str; 3] = [EXPORT, CLUSTER_LOCAL, GATEWAY_NAME];
+
 /// Which objects can start an export with their label.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -129,8 +135,14 @@ impl LabelSettings {
         findings
     }
 
-    /// Decides for a Service whose namespace has the labels `inherited`.
-    pub fn decide(&self, id: &ServiceId, service: &Service, inherited: Labels) -> Decision {
+    /// Decides for a Service whose namespace has the labels `inherited`. The Service of a Gateway
+    /// inherits nothing.
+    pub fn decide(&self, id: &ServiceId, service: &Service, mut inherited: Labels) -> Decision {
+        let labels = service.metadata.labels.as_ref();
+        if labels.is_some_and(|it| it.contains_key(GATEWAY_NAME)) {
+            inherited = Labels::default();
+        }
+
         let own = Labels::of_service(service);
         let mut decision = Decision::default();
         let Some(spec) = &service.spec else {

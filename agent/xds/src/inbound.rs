@@ -253,6 +253,7 @@ pub(crate) fn http_manager(
         name: APPLICATION.to_owned(),
         virtual_hosts: vec![rds::VirtualHost {
             domains: vec!["*".to_owned()],
+            request_body_buffer_limit: Some(http::linger::GATHER_LIMIT),
             ..route::forward_all(
                 APPLICATION.to_owned(),
                 ClusterSpecifier::Cluster(cluster.to_owned()),
@@ -268,6 +269,9 @@ pub(crate) fn http_manager(
         ForwardClientCertDetails::Sanitize
     };
 
+    let mut manager = http::manager("inbound", mutations, filters);
+    http::linger::gather_small_uploads(&mut manager.http_filters);
+
     hcm::HttpConnectionManager {
         route_specifier: Some(RouteSpecifier::RouteConfig(routes)),
         forward_client_cert_details: certificate.into(),
@@ -276,6 +280,6 @@ pub(crate) fn http_manager(
             uri: true,
             ..SetCurrentClientCertDetails::default()
         }),
-        ..http::manager("inbound", mutations, filters)
+        ..manager
     }
 }

@@ -29,7 +29,9 @@ def note() -> str:
 @pytest.mark.usefixtures("labeled_shop")
 def test_remote_sidecars_follow_the_route_of_the_owner() -> None:
     subsets = [{"name": "canary", "labels": {"version": "canary"}}, {"name": "all", "labels": {"app": "west-ratings"}}]
-    split = [{"destination": {"host": "ratings", "subset": name}, "weight": weight} for name, weight in (("canary", 100), ("all", 0))]
+    split = [
+        {"destination": {"host": "ratings", "subset": name}, "weight": weight} for name, weight in (("canary", 100), ("all", 0))
+    ]
     rules = [
         resource("DestinationRule", "ratings", SHOP, host="ratings", subsets=subsets),
         resource("VirtualService", "ratings", SHOP, hosts=["ratings"], http=[{"route": split}]),
@@ -46,6 +48,8 @@ def test_remote_sidecars_follow_the_route_of_the_owner() -> None:
             wait_served([REMOTE], name, "canary")
         wait_for(lambda: "applies only to HTTP clients with a sidecar" in note(), True)
 
-        local = resource("VirtualService", "own", SHOP, hosts=["ratings"], http=[{"route": [{"destination": {"host": "ratings"}}]}])
+        local = resource(
+            "VirtualService", "own", SHOP, hosts=["ratings"], http=[{"route": [{"destination": {"host": "ratings"}}]}]
+        )
         with applied(local, cluster="east"):
             wait_served([REMOTE], IMPORT, "west", "canary")

@@ -268,7 +268,7 @@ exports:
 
     assert_eq!(
         names,
-        ["p80", "admin"],
+        ["http", "admin"],
         "all ports of a Service with several ports need a name"
     );
 
@@ -286,7 +286,7 @@ exports:
     for DesiredSlice { content, .. } in desired.slices.values() {
         let expected = match &content.role {
             SliceRole::Derived { .. } | SliceRole::Direct { .. } | SliceRole::Failover { .. } => {
-                (vec!["p80".to_owned(), "admin".to_owned()], true)
+                (vec!["http".to_owned(), "admin".to_owned()], true)
             }
             SliceRole::Mcs { source, .. } if source.as_str() == "west" => {
                 (vec!["http".to_owned()], true)

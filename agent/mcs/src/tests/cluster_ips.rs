@@ -383,7 +383,7 @@ fn network_policy_and_pods_apply_before_the_catalog_is_confirmed() {
     input.direct = Arc::default();
     store.reconcile(&input);
     assert!(store.get(&format!("{SLICE}-1")).is_none());
-    assert_eq!(field(&store, SLICE, "/ports/0/name"), "p80");
+    assert_eq!(field(&store, SLICE, "/ports/0/name"), "a");
 }
 
 #[test]

@@ -84,7 +84,11 @@ impl JwtRule {
             return invalid("issuer", "is empty: only a rule with jwksUri needs none");
         }
 
-        if self.output_claim_to_headers.iter().any(|it| it.claim.is_empty()) {
+        if self
+            .output_claim_to_headers
+            .iter()
+            .any(|it| it.claim.is_empty())
+        {
             return invalid("outputClaimToHeaders", "has an empty claim");
         }
 

@@ -116,3 +116,14 @@ fn unsuitable_service_is_a_finding_only_with_its_own_failover_label() {
         }
     }
 }
+
+#[test]
+fn service_of_a_waypoint_inherits_no_label() {
+    let service = json!({"metadata": {"labels": {GATEWAY_NAME: "waypoint"}}, "spec": ordinary()});
+    let decision = LabelSettings::default().decide(
+        &"shop/waypoint".parse().unwrap(),
+        &serde_json::from_value(service).unwrap(),
+        Labels::read(&labels(CLUSTER_LOCAL, "failover")),
+    );
+    assert_eq!(decision, Decision::default());
+}

@@ -36,6 +36,11 @@ pub(crate) static CLUSTERS: LazyLock<ResourceSet> = LazyLock::new(|| {
     [(name, Resource::new(&timer))].into()
 });
 
+const SPLIT: &str = "linger_split";
+
+/// Envoy's default buffer. If an EnvoyFilter lowers that of the listener, `gather.lua` would get 413.
+pub(crate) const GATHER_LIMIT: u64 = 1024 * 1024;
+
 /// Requests that need no lingering close, and do not pay for Lua. A body below 10,000 bytes fits
 /// into TCP's initial window, so it arrives with the headers. gRPC uses HTTP/2, which ends an
 /// upload without closing the connection.
@@ -51,8 +56,22 @@ const EXEMPT: [(&str, &str); 3] = [
 pub(super) fn filters() -> [HttpFilter; 2] {
     [
         for_uploads("linger_hold", include_str!("linger/hold.lua")),
-        for_uploads("linger_split", include_str!("linger/split.lua")),
+        for_uploads(SPLIT, include_str!("linger/split.lua")),
     ]
+}
+
+/// For the proxy before an application that closes after an early response. Its kernel resets the
+/// connection, and Envoy drops the unread response if it then writes more of the upload. The script
+/// joins one of [`filters`], because each filter costs all requests a match.
+pub(crate) fn gather_small_uploads(filters: &mut [HttpFilter]) {
+    const SCRIPTS: &str = concat!(
+        include_str!("linger/gather.lua"),
+        include_str!("linger/split.lua")
+    );
+
+    if let Some(filter) = filters.iter_mut().find(|filter| filter.name == SPLIT) {
+        *filter = for_uploads("linger_gather", SCRIPTS);
+    }
 }
 
 fn for_uploads(name: &str, script: &str) -> HttpFilter {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use agent_mcs::content::DerivedContent;
 use agent_mcs::observed::{ObjectName, ObservedObject};
 use agent_mcs::parse;
-use agent_objects::service_labels::{CLUSTER_LOCAL, EXPORT};
+use agent_objects::service_labels::READ_LABELS;
 use agent_objects::{DerivedService, Document, Finding, Kind, ObjectKey, Resource, decode, names};
 use agent_translate::cluster::waypoint_labels;
 use federation_model::ServiceId;
@@ -235,7 +235,7 @@ fn reduced(service: Service) -> Service {
         ..
     } = service.metadata;
     let all_labels = all_labels.into_iter().flatten();
-    labels.extend(all_labels.filter(|(key, _)| key == EXPORT || key == CLUSTER_LOCAL));
+    labels.extend(all_labels.filter(|(key, _)| READ_LABELS.contains(&key.as_str())));
 
     Service {
         metadata: ObjectMeta {

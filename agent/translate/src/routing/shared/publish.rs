@@ -145,9 +145,15 @@ fn note(
             .any(|it| it.kind == kind && *it.name == *key.name);
 
         if !is_shared && resource.destinations().any(selects_pods) {
+            let advice = match resource.shared() {
+                Some(_) => String::new(),
+                None => format!(
+                    "; to share it, label it and its DestinationRule with {SHARE}=clusterset"
+                ),
+            };
             return Some(format!(
                 "clients in other clusters do not follow {kind} {key}, and reach all pods of the \
-                 Service; to share it, label it and its DestinationRule with {SHARE}=clusterset"
+                 Service{advice}"
             ));
         }
 
