@@ -29,6 +29,7 @@ pub mod changes;
 pub mod config_map;
 pub mod connect;
 pub mod coredns;
+pub mod failover_slices;
 pub mod lease;
 pub mod local_addresses;
 pub mod logins;

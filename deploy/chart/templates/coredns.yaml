@@ -1,5 +1,5 @@
-{{- /* The agent's permissions for the cluster's DNS, and a hook that removes the stub zone after the release is deleted. The agent
-would restore the zone, but then has no permissions any more. The objects of the hook exist only while it runs. */}}
+{{- /* The agent's permissions for the cluster's DNS, and a hook that removes the stub zone and the failover endpoints after the release is deleted. The agent
+would restore them, but then has no permissions any more. The objects of the hook exist only while it runs. */}}
 {{- define "isthmus.corednsHook" }}
   annotations:
     helm.sh/hook: post-delete
@@ -58,6 +58,27 @@ metadata:
 {{- include "isthmus.dnsRoles" (list . "isthmus-coredns" "isthmus-coredns") }}
 {{- if .Values.agent.write }}
 {{- include "isthmus.dnsRoles" (list . "isthmus-agent" "isthmus-dns") }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: isthmus-end-failover
+  labels:
+    {{- include "isthmus.labels" . | nindent 4 }}
+{{- include "isthmus.corednsHook" . }}
+rules:
+  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, delete]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: isthmus-end-failover
+  labels:
+    {{- include "isthmus.labels" . | nindent 4 }}
+{{- include "isthmus.corednsHook" . }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: isthmus-end-failover}
+subjects:
+  - {kind: ServiceAccount, name: isthmus-coredns, namespace: {{ .Release.Namespace }}}
 {{- end }}
 {{- if dig "networkPolicy" "enabled" false .Values.AsMap }}
 ---
@@ -113,6 +134,17 @@ spec:
             limits: {memory: 64Mi}
           securityContext:
             {{- include "isthmus.containerSecurity" .Values.agent | nindent 12 }}
+        {{- if .Values.agent.write }}
+        - name: end-failover
+          image: {{ include "isthmus.image" . }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command: [/usr/local/bin/isthmus-agent, end-failover]
+          resources:
+            requests: {cpu: 10m, memory: 32Mi}
+            limits: {memory: 128Mi}
+          securityContext:
+            {{- include "isthmus.containerSecurity" .Values.agent | nindent 12 }}
+        {{- end }}
       {{- include "isthmus.nodeSelector" .Values.agent | nindent 6 }}
       {{- with .Values.agent.tolerations }}
       tolerations: {{- toYaml . | nindent 8 }}

@@ -1,12 +1,14 @@
 """Removes the clusterset, and counts what remains. Each test continues with the state of the previous one."""
 
 import json
+from collections.abc import Iterator
 
 import pytest
 
+from labels import shop
 from support import kind, resources
 from support.cli import EAST, INVENTORY, WEST, fails, inventory, report
-from support.lab import SYSTEM, kubectl, wait_for
+from support.lab import SYSTEM, clusters, kubectl, wait_for
 from support.sample import DEMO
 
 pytestmark = pytest.mark.usefixtures("few_pods")
@@ -24,6 +26,18 @@ def test_uninstall_does_not_strand_sidecars_and_ambient_pods() -> None:
     fails("uninstall", WEST, cause="ambient pods", next_step="dataplane-mode")
 
 
+@pytest.fixture
+def failed_over_shop() -> Iterator[None]:
+    shop.install()
+    shop.label(*shop.LABELS)
+    shop.scale("ratings", 0, "west")
+    wait_for(lambda: shop.failover_slices("west").get("ratings", 0) > 0, True)
+    yield
+    for cluster in clusters():
+        kubectl("delete", "namespace", shop.SHOP, cluster=cluster)
+
+
+@pytest.mark.usefixtures("failed_over_shop")
 def test_uninstall_keeps_the_crds_and_objects_of_users() -> None:
     resources.tear_down(DEMO, "istio-system")
     kind.INSTALLED.write_text("")
@@ -33,6 +47,8 @@ def test_uninstall_keeps_the_crds_and_objects_of_users() -> None:
     assert "isthmus-node" in kubectl("-n", "isthmus-node", "get", "daemonsets", cluster="east")
     result = report("uninstall", WEST)
     assert (len(result["kept_crds"]), result["kept_objects"]) == (18, ["ConfigMap/own"])
+    assert (shop.failover_slices("west"), shop.items("serviceexports", cluster="west")) == ({}, [])
+    assert {one["metadata"]["name"] for one in shop.items("services", cluster="west")} == set(shop.SERVICES)
     assert [cluster["id"] for cluster in report("clusters")["clusters"]] == ["east"]
     assert [member["id"] for member in report("members")["members"]] == [1]
     assert report("check", "--wait=1m", "--critical-only")["healthy"]

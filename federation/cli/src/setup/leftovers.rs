@@ -68,7 +68,7 @@ async fn remove_generated_exports(cluster: &Cluster) -> Result<(), Failure> {
         {
             by_namespace
                 .entry(namespace)
-                .or_insert(vec![KIND])
+                .or_insert_with(|| vec![KIND])
                 .push(name);
         }
     }

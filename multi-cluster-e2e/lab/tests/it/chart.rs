@@ -287,6 +287,7 @@ fn gateways_and_servers_have_no_permissions() -> anyhow::Result<()> {
             "isthmus-agent",
             "isthmus-coredns",
             "isthmus-dns",
+            "isthmus-end-failover",
             "isthmus-replicas",
             "isthmus-validation"
         ])

@@ -157,3 +157,50 @@ fn published_export_keeps_its_scope_without_saved_settings() {
         (valid.exports, 1)
     );
 }
+
+/// The export of each pod of a headless Deployment with these pods.
+fn slots(builder: &mut LocalViewBuilder, pods: &[&str]) -> Arc<Export> {
+    let id: ServiceId = parse("default/web");
+    let service = json!({"metadata": {}, "spec": {"clusterIP": "None", "ports": [{"port": 80}]}});
+    let endpoints = Vec::from_iter(pods.iter().map(|pod| json!({"addresses": [pod]})));
+    let slice = json!({"metadata": {}, "addressType": "IPv4", "ports": [{"port": 80}], "endpoints": endpoints});
+
+    let mut objects = LocalObjects::default();
+    objects.exports.insert(id.clone(), Arc::default());
+    objects.services.insert(
+        id.clone(),
+        Arc::new(serde_json::from_value(service).unwrap()),
+    );
+    objects.put_slice(&id, "one", Arc::new(serde_json::from_value(slice).unwrap()));
+    Arc::clone(&builder.build(&objects, UnixMillis(0)).exports[&id].export)
+}
+
+#[test]
+fn new_replica_and_restarted_agent_take_the_published_slots() {
+    let new_builder = || {
+        LocalViewBuilder::new(ClusterFacts {
+            cluster: parse("east"),
+            trust_domain: parse("east.lab"),
+            zone: None,
+            pod_vips: true,
+        })
+    };
+    let pods = ["10.0.0.1", "10.0.0.2"];
+
+    let mut leader = new_builder();
+    slots(&mut leader, &["10.0.0.2"]);
+    let published = slots(&mut leader, &pods);
+    let mut view = FederationView::default();
+    let exporters = [(parse("east"), Arc::clone(&published))];
+    view.exports
+        .insert(parse("default/web"), Arc::new(exporters.into()));
+
+    let mut follower = new_builder();
+    assert_ne!(slots(&mut follower, &pods).endpoints, published.endpoints);
+    assert!(follower.follow_leader(&view));
+    assert_eq!(slots(&mut follower, &pods).endpoints, published.endpoints);
+
+    let mut restarted = new_builder();
+    restarted.restore(SavedSettings::default(), &view);
+    assert_eq!(slots(&mut restarted, &pods).endpoints, published.endpoints);
+}
