@@ -391,7 +391,9 @@ fn ports_have_the_names_of_the_import_unless_they_already_have_numbered_names() 
     let (input, mut store) = cluster("", AddressMode::ClusterIp { keep_vips: false });
     let names = |store: &Store, key| {
         let object = store.get(key).unwrap();
-        let ports = object.get("ports").unwrap_or(&object["spec"]["ports"]);
+        let ports = object
+            .get("ports")
+            .unwrap_or_else(|| &object["spec"]["ports"]);
         [0, 1].map(|index| ports[index]["name"].as_str().unwrap().to_owned())
     };
 
