@@ -1,6 +1,6 @@
 //! The subcommands of `isthmus-agent`: `check` verifies the environment of an agent, `coredns`
 //! edits the CoreDNS configuration of the cluster, `capture` redirects the connections of pods on a
-//! node, `end-failover` cleans up after an uninstallation, `name-server` answers public DNS queries.
+//! node, `clean-up` runs after an uninstallation, `name-server` answers public DNS queries.
 //! Without a subcommand, the process runs the agent.
 //!
 //! Exit codes: 0 success, 1 problems found or command failed, 2 check not possible or invalid
@@ -8,8 +8,8 @@
 
 mod capture;
 mod check;
+mod clean_up;
 mod coredns;
-mod end_failover;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -44,9 +44,8 @@ enum Command {
     Coredns(coredns::CoreDnsArgs),
     /// Redirect the connections of pods on this node to their sidecars
     Capture(capture::CaptureArgs),
-    /// After an uninstallation, remove the east-west gateways from the Services that have failed
-    /// over; runs in a pod
-    EndFailover,
+    /// Remove the stub zone after an uninstallation; runs in a pod
+    CleanUp(clean_up::CleanUpArgs),
 }
 
 const AGENT: Daemon = Daemon {
@@ -59,7 +58,7 @@ const AGENT: Daemon = Daemon {
 pub fn main() -> ExitCode {
     let args: Vec<OsString> = std::env::args_os().collect();
     let is_subcommand = args.get(1).is_some_and(|first| {
-        ["check", "coredns", "capture", "end-failover"]
+        ["check", "coredns", "capture", "clean-up"]
             .iter()
             .any(|name| first == name)
     });
@@ -102,7 +101,7 @@ fn run(args: Vec<OsString>) -> ExitCode {
         Command::Check(args) => runtime.block_on(check::run(&args)),
         Command::Coredns(args) => runtime.block_on(coredns::run(&args)),
         Command::Capture(args) => runtime.block_on(capture::run(args)),
-        Command::EndFailover => runtime.block_on(end_failover::run()),
+        Command::CleanUp(args) => runtime.block_on(clean_up::run(&args)),
     }
 }
 

@@ -29,7 +29,6 @@ pub mod changes;
 pub mod config_map;
 pub mod connect;
 pub mod coredns;
-pub mod failover_slices;
 pub mod lease;
 pub mod local_addresses;
 pub mod logins;
@@ -44,6 +43,7 @@ pub mod secrets;
 pub mod source;
 pub mod system_pods;
 pub mod tokens;
+pub mod uninstall;
 pub mod webhook_ca;
 pub mod write_errors;
 

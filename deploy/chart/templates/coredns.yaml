@@ -33,6 +33,12 @@ subjects:
 {{- else if eq $kind "ClusterRole" }}
 rules:
   - {apiGroups: [operator.openshift.io], resources: [dnses], resourceNames: [default], verbs: [get, patch]}
+  {{- if $isHook }}
+  - {apiGroups: [apps], resources: [deployments], resourceNames: [isthmus-agent], verbs: [get]}
+  {{- if $root.Values.agent.write }}
+  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, delete]}
+  {{- end }}
+  {{- end }}
 {{- else }}
 rules:
   {{- if not $isHook }}
@@ -46,6 +52,35 @@ rules:
 {{- end }}
 {{- end }}
 {{- end }}
+{{- define "isthmus.cleanUpPod" -}}
+metadata:
+  labels:
+    app.kubernetes.io/name: isthmus-coredns
+    {{- include "isthmus.labels" . | nindent 4 }}
+spec:
+  serviceAccountName: isthmus-coredns
+  enableServiceLinks: false
+  restartPolicy: Never
+  {{- with include "isthmus.pullSecrets" . }}
+  imagePullSecrets: {{- . | nindent 4 }}
+  {{- end }}
+  securityContext:
+    {{- include "isthmus.podSecurity" (list $ .Values.agent) | nindent 4 }}
+  containers:
+    - name: clean-up
+      image: {{ include "isthmus.image" . }}
+      imagePullPolicy: {{ .Values.image.pullPolicy }}
+      command: [/usr/local/bin/isthmus-agent, clean-up{{ if .Values.agent.write }}, --failover-endpoints{{ end }}{{ if .Values.dns.restart }}, --restart-coredns{{ end }}]
+      resources:
+        requests: {cpu: 10m, memory: 32Mi}
+        limits: {memory: 128Mi}
+      securityContext:
+        {{- include "isthmus.containerSecurity" .Values.agent | nindent 8 }}
+  {{- include "isthmus.nodeSelector" .Values.agent | nindent 2 }}
+  {{- with .Values.agent.tolerations }}
+  tolerations: {{- toYaml . | nindent 4 }}
+  {{- end }}
+{{- end }}
 {{- if and .Values.agent.enabled (eq .Values.dns.coredns "manage") }}
 apiVersion: v1
 kind: ServiceAccount
@@ -58,27 +93,6 @@ metadata:
 {{- include "isthmus.dnsRoles" (list . "isthmus-coredns" "isthmus-coredns") }}
 {{- if .Values.agent.write }}
 {{- include "isthmus.dnsRoles" (list . "isthmus-agent" "isthmus-dns") }}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata:
-  name: isthmus-end-failover
-  labels:
-    {{- include "isthmus.labels" . | nindent 4 }}
-{{- include "isthmus.corednsHook" . }}
-rules:
-  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, delete]}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
-metadata:
-  name: isthmus-end-failover
-  labels:
-    {{- include "isthmus.labels" . | nindent 4 }}
-{{- include "isthmus.corednsHook" . }}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: isthmus-end-failover}
-subjects:
-  - {kind: ServiceAccount, name: isthmus-coredns, namespace: {{ .Release.Namespace }}}
 {{- end }}
 {{- if dig "networkPolicy" "enabled" false .Values.AsMap }}
 ---
@@ -95,11 +109,13 @@ spec:
   policyTypes: [Ingress, Egress]
   egress: [{}]
 {{- end }}
+{{- /* The pod of a Job is immutable, and kubectl apply keeps the Job. So a changed pod gets another Job. */}}
+{{- $pod := include "isthmus.cleanUpPod" . }}
 ---
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: isthmus-coredns-remove
+  name: isthmus-clean-up-{{ sha256sum $pod | trunc 8 }}
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "isthmus.labels" . | nindent 4 }}
@@ -111,42 +127,5 @@ spec:
   backoffLimit: 2
   activeDeadlineSeconds: 60
   template:
-    metadata:
-      labels:
-        app.kubernetes.io/name: isthmus-coredns
-        {{- include "isthmus.labels" . | nindent 8 }}
-    spec:
-      serviceAccountName: isthmus-coredns
-      enableServiceLinks: false
-      restartPolicy: Never
-      {{- with include "isthmus.pullSecrets" . }}
-      imagePullSecrets: {{- . | nindent 8 }}
-      {{- end }}
-      securityContext:
-        {{- include "isthmus.podSecurity" (list $ .Values.agent) | nindent 8 }}
-      containers:
-        - name: coredns
-          image: {{ include "isthmus.image" . }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
-          command: [/usr/local/bin/isthmus-agent, coredns, remove{{ if .Values.dns.restart }}, --restart{{ end }}]
-          resources:
-            requests: {cpu: 10m, memory: 32Mi}
-            limits: {memory: 64Mi}
-          securityContext:
-            {{- include "isthmus.containerSecurity" .Values.agent | nindent 12 }}
-        {{- if .Values.agent.write }}
-        - name: end-failover
-          image: {{ include "isthmus.image" . }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
-          command: [/usr/local/bin/isthmus-agent, end-failover]
-          resources:
-            requests: {cpu: 10m, memory: 32Mi}
-            limits: {memory: 128Mi}
-          securityContext:
-            {{- include "isthmus.containerSecurity" .Values.agent | nindent 12 }}
-        {{- end }}
-      {{- include "isthmus.nodeSelector" .Values.agent | nindent 6 }}
-      {{- with .Values.agent.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
-      {{- end }}
+    {{- $pod | nindent 4 }}
 {{- end }}

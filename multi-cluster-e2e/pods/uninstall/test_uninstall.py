@@ -8,6 +8,7 @@ import pytest
 from labels import shop
 from support import kind, resources
 from support.cli import EAST, INVENTORY, WEST, fails, inventory, report
+from support.components import helm
 from support.lab import SYSTEM, clusters, kubectl, wait_for
 from support.sample import DEMO
 
@@ -24,6 +25,17 @@ def remaining(cluster: str) -> set[str]:
 def test_uninstall_does_not_strand_sidecars_and_ambient_pods() -> None:
     fails("uninstall", WEST, cause="pods with a sidecar need the agent of kind-west", next_step="isthmus.dev/inject")
     fails("uninstall", WEST, cause="ambient pods", next_step="dataplane-mode")
+
+
+def test_uninstall_hook_removes_nothing_beside_the_agent() -> None:
+    """As with `helm template | kubectl apply`."""
+    hooks = helm("get", "hooks", "isthmus")
+    [job] = [name for name in kubectl("apply", "-o", "name", "-f", "-", stdin=hooks).split() if name.startswith("job")]
+    try:
+        kubectl("-n", SYSTEM, "wait", job, "--for=condition=Complete", "--timeout=60s")
+        assert kubectl("-n", SYSTEM, "logs", job).strip() == "the agent is installed, so nothing was removed"
+    finally:
+        kubectl("delete", "-f", "-", stdin=hooks)
 
 
 @pytest.fixture

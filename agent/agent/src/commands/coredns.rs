@@ -124,11 +124,16 @@ async fn execute(args: &CoreDnsArgs) -> anyhow::Result<String> {
                 coredns::apply(&client(args).await?, dns, restart).await?
             )
         }
-        Action::Remove => match coredns::remove(&client(args).await?, restart).await {
-            // The block can belong to another product, so it must not stop an uninstallation.
-            Err(remains @ coredns::CoreDnsError::Remains { .. }) => format!("warning: {remains}\n"),
-            result => format!("{}\n", result?),
-        },
+        Action::Remove => remove(&client(args).await?, restart).await?,
+    })
+}
+
+/// Removes the stub zone, and returns the output of the command.
+pub(super) async fn remove(client: &Client, restart: RestartPolicy) -> anyhow::Result<String> {
+    Ok(match coredns::remove(client, restart).await {
+        // The block can belong to another product, so it must not stop an uninstallation.
+        Err(remains @ coredns::CoreDnsError::Remains { .. }) => format!("warning: {remains}\n"),
+        result => format!("{}\n", result?),
     })
 }
 

@@ -220,7 +220,23 @@ fn chart_grants_agent_exactly_its_permissions() -> anyhow::Result<()> {
             Scope::KubeSystem | Scope::DnsRestart | Scope::DnsOperator
         ) && verb != "create"
     };
-    let expected: BTreeSet<Permission> = required(true).into_iter().filter(is_for_dns).collect();
+    let mut expected: BTreeSet<Permission> =
+        required(true).into_iter().filter(is_for_dns).collect();
+    // Its ClusterRole also lets it see whether the agent is installed, and end failovers.
+    for (group, resource, name, verb) in [
+        ("apps", "deployments", Some("isthmus-agent"), "get"),
+        ("discovery.k8s.io", "endpointslices", None, "list"),
+        ("discovery.k8s.io", "endpointslices", None, "delete"),
+    ] {
+        let name = name.map(str::to_owned);
+        expected.insert((
+            Scope::DnsOperator,
+            group.into(),
+            resource.into(),
+            name,
+            verb.into(),
+        ));
+    }
     assert_eq!(permissions_in(&hook), expected);
 
     let granted = permissions_in(&agent);
@@ -287,7 +303,6 @@ fn gateways_and_servers_have_no_permissions() -> anyhow::Result<()> {
             "isthmus-agent",
             "isthmus-coredns",
             "isthmus-dns",
-            "isthmus-end-failover",
             "isthmus-replicas",
             "isthmus-validation"
         ])
