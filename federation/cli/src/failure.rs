@@ -5,6 +5,7 @@ use std::fmt;
 use tokio::signal::ctrl_c;
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::kubectl::ToolError;
 use crate::manual;
 
 /// Kind of failure. The value is the exit code.
@@ -29,6 +30,7 @@ pub struct Failure {
     cause: String,
     hint: Option<String>,
     reason: Option<String>,
+    tool_error: Option<ToolError>,
 }
 
 impl Failure {
@@ -39,6 +41,7 @@ impl Failure {
             cause: cause.into(),
             hint: None,
             reason: None,
+            tool_error: None,
         }
     }
 
@@ -59,6 +62,17 @@ impl Failure {
     /// The machine-readable reason code, if there is one.
     pub fn reason(&self) -> Option<&str> {
         self.reason.as_deref()
+    }
+
+    #[must_use]
+    pub(crate) fn with_tool_error(mut self, error: ToolError) -> Self {
+        self.tool_error = Some(error);
+        self
+    }
+
+    /// Whether `kubectl` or Helm has failed with this error.
+    pub(crate) fn is(&self, error: ToolError) -> bool {
+        self.tool_error == Some(error)
     }
 
     /// The exit code of the process.

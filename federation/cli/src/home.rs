@@ -165,7 +165,10 @@ impl Clusterset {
         }
 
         if contexts.is_empty() {
-            selected.extend(self.clusters.values().map(|saved| saved.access.clone()));
+            for saved in self.clusters.values() {
+                saved.access.authenticate().await;
+                selected.push(saved.access.clone());
+            }
         }
 
         if selected.is_empty() {
@@ -175,18 +178,22 @@ impl Clusterset {
         Ok(selected)
     }
 
-    /// The cluster of a context. The default namespace is that of the saved clusters.
+    /// The cluster of a context, after the user has signed in to it.
     pub(crate) async fn open(
         &self,
         context: Option<&str>,
         namespace: Option<&str>,
     ) -> Result<Cluster, Failure> {
-        let saved = self
-            .clusters
-            .values()
-            .next()
-            .map(|saved| saved.access.namespace.as_str());
-        Cluster::open(context, namespace.or(saved).unwrap_or("isthmus-system")).await
+        let cluster = Cluster::open(context, self.system_namespace(namespace)).await?;
+        cluster.authenticate().await;
+        Ok(cluster)
+    }
+
+    /// The given namespace, or else the namespace of the saved clusters.
+    pub(crate) fn system_namespace<'a>(&'a self, given: Option<&'a str>) -> &'a str {
+        let saved = self.clusters.values().next();
+        let saved = saved.map(|it| it.access.namespace.as_str());
+        given.or(saved).unwrap_or("isthmus-system")
     }
 }
 

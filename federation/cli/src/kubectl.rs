@@ -3,7 +3,9 @@
 mod agent;
 mod agent_status;
 mod cluster;
+mod deletion;
 mod pages;
+mod tool_error;
 
 use std::process::Stdio;
 
@@ -14,6 +16,7 @@ pub(crate) use self::agent::{AGENT_PORT, Agent};
 pub(crate) use self::agent_status::AgentStatus;
 pub(crate) use self::cluster::{Cluster, parse_objects};
 pub(crate) use self::pages::Pages;
+pub(crate) use self::tool_error::ToolError;
 use crate::failure::{Failure, Kind};
 
 /// A port of this machine that is forwarded to a pod until it is dropped.
@@ -92,16 +95,8 @@ pub(crate) async fn execute(
     }
 
     let error = String::from_utf8_lossy(&output.stderr);
-    let kind = if error.contains("(NotFound)") {
-        Kind::NotFound
-    } else {
-        Kind::Unreachable
-    };
-
-    Err(Failure::new(
-        kind,
-        format!("{program} {action} failed: {}", error.trim()),
-    ))
+    let cause = format!("{program} {action} failed: {}", error.trim());
+    Err(ToolError::classify(&error).into_failure(cause))
 }
 
 /// Runs `kubectl` and returns its output.
@@ -153,19 +148,14 @@ async fn forward_with(
 
     let output = kubectl.wait_with_output().await.map_err(Failure::from_io)?;
     let error = String::from_utf8_lossy(&output.stderr);
-    let kind = if error.contains("(NotFound)") {
-        Kind::NotFound
-    } else {
-        Kind::Unreachable
-    };
-
     let cause = format!("cannot connect to {pod}: {}", error.trim());
-    if error.to_lowercase().contains("forbidden") {
-        let next = "ask for the permissions to get pods and to create pods/portforward in the namespace of the pod";
-        return Err(Failure::new(Kind::Unreachable, cause).hint(next));
-    }
+    let failure = ToolError::classify(&error).into_failure(cause);
 
-    Err(Failure::new(kind, cause))
+    if failure.is(ToolError::NotPermitted) {
+        let next = "ask for the permissions to get pods and to create pods/portforward in the namespace of the pod";
+        return Err(failure.hint(next));
+    }
+    Err(failure)
 }
 
 fn no_output() -> Failure {

@@ -67,12 +67,14 @@ impl AgentSource {
         namespace: Option<&str>,
     ) -> Result<Vec<Self>, Failure> {
         let saved = Home::new(connection).load()?;
+        let namespace = saved.system_namespace(namespace);
         let mut sources = Vec::new();
 
+        // No cluster is contacted here, because a lost one would delay the others.
         for name in &connection.agents {
             sources.push(match name.parse() {
                 Ok(address) => Self::Address(address),
-                Err(_) => Self::Cluster(saved.open(Some(name), namespace).await?),
+                Err(_) => Self::Cluster(Cluster::open(Some(name), namespace).await?),
             });
         }
         // Other servers can belong to another clusterset.

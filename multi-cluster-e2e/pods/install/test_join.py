@@ -12,7 +12,7 @@ from support import kind
 from support.certificates import create_root, issuer_of_ca, secret
 from support.cli import EAST, WEST, fails, isthmus, report, start
 from support.components import AGENT, gateway_port, pods_of
-from support.lab import DEPLOY, STATE, SYSTEM, applied, kubectl, node_address, wait_for
+from support.lab import DEPLOY, ENVIRONMENT, STATE, SYSTEM, applied, kubectl, node_address, run, wait_for
 from support.network import firewall
 from support.resources import resource
 
@@ -64,7 +64,7 @@ def test_kubectl_explains_the_crds() -> None:
 
 
 @pytest.mark.slow
-def test_repeated_commands_replace_no_pod() -> None:
+def test_repeated_commands_with_helm_3_and_4_replace_no_pod(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     def pods() -> list[str]:
         return [
             kubectl("-n", SYSTEM, "get", "pods", "-o", "jsonpath={.items[*].metadata.uid}", cluster=name)
@@ -72,6 +72,11 @@ def test_repeated_commands_replace_no_pod() -> None:
         ]
 
     before = pods()
+    (tmp_path / "helm").symlink_to(Path(run(DEPLOY / "setup/kubernetes.sh", "helm3").stdout.strip()) / "helm3")
+    with monkeypatch.context() as other_operator:
+        other_operator.setitem(ENVIRONMENT, "PATH", f"{tmp_path}:{ENVIRONMENT['PATH']}")
+        isthmus("install", EAST)
+
     isthmus("install", EAST)
     isthmus("join", WEST)
     assert pods() == before

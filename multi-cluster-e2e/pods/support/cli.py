@@ -4,7 +4,7 @@ import json
 import subprocess
 from typing import Any
 
-from support.lab import COMMAND_SECONDS, ENVIRONMENT, STATE, kubectl, run
+from support.lab import COMMAND_SECONDS, ENVIRONMENT, HERE, STATE, kubectl, run
 
 EAST, WEST = "--context=kind-east", "--context=kind-west"
 # The objects of each cluster before the installation.
@@ -15,7 +15,8 @@ TRANSIENT = {"events", "events.events.k8s.io", "componentstatuses", "certificate
 
 def start(*arguments: str) -> subprocess.Popen[str]:
     pipe = subprocess.PIPE
-    return subprocess.Popen(["isthmus", *arguments], env=ENVIRONMENT, cwd="/", stdout=pipe, stderr=pipe, text=True)
+    environment = ENVIRONMENT | {"KUBERC": str(HERE / "support/kuberc.yaml")}
+    return subprocess.Popen(["isthmus", *arguments], env=environment, cwd="/", stdout=pipe, stderr=pipe, text=True)
 
 
 def isthmus(*arguments: str, seconds: int = COMMAND_SECONDS) -> str:

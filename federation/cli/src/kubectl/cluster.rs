@@ -1,6 +1,7 @@
 //! Reads and writes the objects of one cluster.
 
 use std::path::PathBuf;
+use std::process::Stdio;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -8,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 use zeroize::Zeroizing;
 
-use super::{ForwardedPort, command, execute, forward_with, run};
+use super::{ForwardedPort, ToolError, command, execute, forward_with, run};
 use crate::failure::{Failure, Kind};
 use crate::kubernetes::{List, decode_all, decode_object, kind_of};
 
@@ -43,6 +44,23 @@ impl Cluster {
             kubeconfig,
             namespace: namespace.to_owned(),
         })
+    }
+
+    /// Lets the credential plugin of the context, if it has one, talk to the user. All other
+    /// requests capture the input and output of `kubectl`, and use what the plugin has cached.
+    pub(crate) async fn authenticate(&self) {
+        let of_plugin = "--output=jsonpath={.users[0].user.exec.command}";
+        let plugin = self.run(&["config", "view", "--minify", of_plugin]).await;
+        if plugin.unwrap_or_default().is_empty() {
+            return;
+        }
+
+        let mut kubectl = self.configure(command(Some(&self.context)));
+        kubectl.args(["get", "--raw", "/version"]);
+        kubectl.stdin(Stdio::inherit()).stdout(Stdio::null());
+
+        // After a failure, the next request fails too, and names the cause.
+        kubectl.status().await.ok();
     }
 
     /// The same cluster with another namespace.
@@ -118,12 +136,6 @@ impl Cluster {
         Ok(self.list(&[kind, name]).await?.pop())
     }
 
-    /// Deletes objects and waits until they are gone. Missing objects and kinds are no error.
-    pub(crate) async fn delete(&self, arguments: &[&str]) -> Result<(), Failure> {
-        let arguments = [&["delete", "--ignore-not-found", "--timeout=5m"], arguments].concat();
-        unless_kind_is_missing(self.run(&arguments).await).map(drop)
-    }
-
     /// Creates objects, and returns them as the API server does.
     pub(crate) async fn create(&self, items: &[Value]) -> Result<Vec<Value>, Failure> {
         parse_objects(
@@ -184,11 +196,9 @@ fn list(items: &[Value]) -> String {
     json!({"apiVersion": "v1", "kind": "List", "items": items}).to_string()
 }
 
-fn unless_kind_is_missing(result: Result<String, Failure>) -> Result<String, Failure> {
+pub(super) fn unless_kind_is_missing(result: Result<String, Failure>) -> Result<String, Failure> {
     match result {
-        Err(failure) if failure.cause().contains("doesn't have a resource type") => {
-            Ok(String::new())
-        }
+        Err(failure) if failure.is(ToolError::UnknownKind) => Ok(String::new()),
         result => result,
     }
 }

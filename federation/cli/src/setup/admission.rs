@@ -13,7 +13,7 @@ use super::checks::{Check, warn};
 use super::facts::Facts;
 use super::{AGENT, Progress, problem};
 use crate::failure::{Failure, Kind};
-use crate::kubectl::{Cluster, execute, parse_objects};
+use crate::kubectl::{Cluster, ToolError, execute, parse_objects};
 use crate::kubernetes::{Object, decode_all};
 use crate::values::Values;
 
@@ -79,7 +79,9 @@ impl DryRun<'_> {
             // one.
             if check == Check::Pods
                 && plan.is_installed
-                && reasons.lines().all(|line| line.contains("exceeded quota"))
+                && reasons
+                    .lines()
+                    .all(|line| ToolError::classify(line) == ToolError::Quota)
             {
                 warn(&failure);
             } else {
@@ -169,12 +171,6 @@ impl DryRun<'_> {
         }
 
         let import = objects::import(namespace, values, facts);
-        let is_unauthorized = |result: &Option<String>| {
-            result.as_ref().is_some_and(|text| {
-                text.contains("cannot create resource") || text.contains("cannot impersonate")
-            })
-        };
-
         let mut flags = vec![format!(
             "--as=system:serviceaccount:{}:{AGENT}",
             cluster.namespace
@@ -182,7 +178,7 @@ impl DryRun<'_> {
         let mut result = rejection(cluster, &flags, &import).await;
         let mut identity = "the agent";
 
-        if is_unauthorized(&result) {
+        if is_unauthorized(result.as_deref()) {
             let user = cluster
                 .run(&["auth", "whoami", "-o=json"])
                 .await
@@ -205,7 +201,7 @@ impl DryRun<'_> {
             identity = "the agent, with the permissions of your groups";
         }
 
-        if is_unauthorized(&result) {
+        if is_unauthorized(result.as_deref()) {
             result = rejection(cluster, &[], &import).await;
             identity = "your user, because impersonation is not possible";
         }
@@ -223,9 +219,12 @@ pub(crate) async fn enforces_baseline(cluster: &Cluster) -> bool {
     let container = json!({"name": "a", "image": "isthmus", "securityContext": {"capabilities": {"add": ["NET_ADMIN"]}}});
     let metadata = json!({"name": "isthmus-dry-run", "namespace": STAND_IN});
     let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"containers": [container]}});
-    rejection(cluster, &[], &[pod])
-        .await
-        .is_some_and(|reasons| reasons.contains("violates PodSecurity"))
+    let reasons = rejection(cluster, &[], &[pod]).await;
+    reasons.as_deref().map(ToolError::classify) == Some(ToolError::PodSecurity)
+}
+
+fn is_unauthorized(reasons: Option<&str>) -> bool {
+    reasons.map(ToolError::classify) == Some(ToolError::NotPermitted)
 }
 
 /// Why the API server would not create the objects.

@@ -13,7 +13,7 @@ use super::problem;
 use crate::arguments::ChartArgs;
 use crate::failure::{Failure, Kind};
 use crate::json::merged;
-use crate::kubectl::{Cluster, execute};
+use crate::kubectl::{Cluster, ToolError, execute};
 use crate::kubernetes::Object;
 use crate::migration;
 use crate::output::note;
@@ -193,7 +193,7 @@ impl Helm {
             async |part| run(in_cluster(cluster), &["get", part, name, "-o", "json"], "").await;
 
         let metadata: ReleaseMetadata = match get("metadata").await {
-            Err(failure) if failure.cause().contains("release: not found") => {
+            Err(failure) if failure.is(ToolError::UnknownRelease) => {
                 return Ok(Release {
                     name: name.to_owned(),
                     ..Release::default()
@@ -204,7 +204,7 @@ impl Helm {
 
         Ok(Release {
             name: name.to_owned(),
-            version: Some(metadata.version),
+            version: Some(without_build_metadata(&metadata.version).to_owned()),
             values: parse(&get("values").await?)?,
             pending: metadata
                 .status
@@ -265,9 +265,10 @@ impl Helm {
                 .await?;
         }
 
-        // Helm 3 also overwrites the fields that others have changed.
+        // Helm 3 also overwrites the fields that others have changed. Helm 4 does that only with
+        // server-side apply, which it does not choose for a release that Helm 3 has written.
         let force: &[&str] = if self.major_version > 3 {
-            &["--force-conflicts"]
+            &["--server-side=true", "--force-conflicts"]
         } else {
             &[]
         };
@@ -349,6 +350,11 @@ impl Helm {
         .await
         .map(drop)
     }
+}
+
+/// Flux appends a digest to the version of a chart, as in `0.4.0+69e45f08`.
+fn without_build_metadata(version: &str) -> &str {
+    version.split_once('+').map_or(version, |(own, _)| own)
 }
 
 /// Helm 3.14 has no `--hide-secret`.

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 use crate::arguments::{ConnectionArgs, LoginArgs};
 use crate::failure::{Failure, Kind};
 use crate::home::Home;
-use crate::kubectl::Cluster;
+use crate::kubectl::{Cluster, ToolError};
 use crate::output::Report;
 use crate::saved_login::{SavedLogin, user_of};
 
@@ -132,7 +132,7 @@ async fn create_request(
     });
 
     let created = cluster.create(&[request]).await.map_err(|failure| {
-        if !failure.cause().contains("forbidden") {
+        if !failure.is(ToolError::NotPermitted) {
             return failure;
         }
         failure.with_kind(Kind::NotAuthorized).hint(

@@ -5,6 +5,7 @@
 mod authz;
 mod causes;
 mod cluster_domain;
+mod deletion;
 mod drain_progress;
 mod drains;
 mod explain_gateway;

@@ -207,9 +207,12 @@ pub(crate) async fn delete(survivors: &Survivors, condition: impl Fn(&TrafficOve
         let page = &survivor.page;
         for found in page.overrides.iter().filter(|it| condition(it)) {
             let name = name(found);
-            let command = ["delete", "trafficoverride", &name];
             let deleted = match survivor.access() {
-                Some(cluster) => cluster.in_namespace(NAMESPACE).run(&command).await.is_ok(),
+                Some(cluster) => {
+                    let cluster = cluster.in_namespace(NAMESPACE);
+                    let found = cluster.delete_found(&["trafficoverride", &name]).await;
+                    found.is_ok_and(|found| !found.is_empty())
+                }
                 None => false,
             };
 
