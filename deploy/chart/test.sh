@@ -120,6 +120,11 @@ logs errors
 logs all --set gateway.accessLog=all
 logs '' --set gateway.accessLog=false
 logs '' --set-string compatibilityVersion=0.4
+refuse --set login.apiGroup=example.com
+"$bin/helm" template isthmus "$here" --values "$here/ci/agent-values.yaml" --set-string compatibilityVersion=0.4 | grep login_api_group &&
+    problem "the roles of an installation of release 0.4 change their API group"
+clean_up_job() { "$bin/helm" template isthmus "$here" --values "$here/ci/agent-values.yaml" "$@" | grep 'name: isthmus-clean-up-'; }
+[ "$(clean_up_job)" != "$(clean_up_job --set image.tag=next)" ] || problem "a new image changes the immutable pod of a Job"
 refuse --set globalDns.enabled=true
 for wrong in zone=example.com acmeZone=acme.global.example.com nameServer=ns3.example.com 'namespaces={edge,*}'; do
     refuse --values "$here/ci/global-dns-values.yaml" --set "globalDns.$wrong"

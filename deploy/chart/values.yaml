@@ -554,6 +554,9 @@ dns:
 login:
   # For each of these clusters, creates the ClusterRole isthmus-operator-CLUSTER, whose users may drain only that cluster.
   operatorsOf: []
+  # The API group of the RBAC rules that grant roles: login.isthmus.dev or isthmus.dev. With isthmus.dev, a wildcard for the CRDs of Isthmus
+  # also grants the role admin. auto: login.isthmus.dev for a new installation, and isthmus.dev after an upgrade or with compatibilityVersion.
+  apiGroup: auto
 
 # Public names that the ingress gateways of several clusters serve. Guide: docs/tasks/global-dns.md.
 globalDns:

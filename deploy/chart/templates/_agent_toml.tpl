@@ -40,6 +40,10 @@ imports = { addresses = {{ dig "addresses" "auto" $imports | quote }}, keep_vips
 {{- with include "isthmus.exportByLabel" . }}
 export_by_label = {{ quote . }}
 {{- end }}
+{{- $loginGroup := dig "login" "apiGroup" "auto" .Values.AsMap }}
+{{- if or (eq $loginGroup "login.isthmus.dev") (and (eq $loginGroup "auto") (include "isthmus.hasDefaultAfter04" (list . "agent" "login_api_group"))) }}
+login_api_group = "login.isthmus.dev"
+{{- end }}
 {{- if and (eq .Values.dns.coredns "manage") .Values.agent.write }}
 manage_coredns = true
 restart_coredns = {{ .Values.dns.restart }}
@@ -264,10 +268,7 @@ weight = {{ . }}
 {{- if not .Values.agent.write }}
 {{- else if has $value (list "namespaces" "services") }}
 {{- $value }}
-{{- else if and (eq $value "auto") (not .Values.compatibilityVersion) }}
-{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace "isthmus-agent" }}
-{{- if or (not $installed) (contains "export_by_label" (dig "data" "agent.toml" "" $installed)) }}
+{{- else if and (eq $value "auto") (include "isthmus.hasDefaultAfter04" (list . "agent" "export_by_label")) }}
 {{- "namespaces" }}
-{{- end }}
 {{- end }}
 {{- end }}

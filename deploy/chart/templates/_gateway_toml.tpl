@@ -44,10 +44,7 @@ max_connections = {{ int .Values.gateway.maxConnections }}
 {{- $value := toString (dig "gateway" "accessLog" "auto" .Values.AsMap) }}
 {{- if has $value (list "errors" "all") }}
 {{- $value }}
-{{- else if and (eq $value "auto") (not .Values.compatibilityVersion) }}
-{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace "isthmus-gateway" }}
-{{- if or (not $installed) (contains "access_log" (dig "data" "gateway.toml" "" $installed)) }}
+{{- else if and (eq $value "auto") (include "isthmus.hasDefaultAfter04" (list . "gateway" "access_log")) }}
 {{- "errors" }}
-{{- end }}
 {{- end }}
 {{- end }}

@@ -128,6 +128,19 @@ Empty for the earlier default, because the components of that release reject the
 {{- end }}
 {{- end }}
 
+{{- /* Not empty if a default that is newer than release 0.4 applies: in a new installation, or if the installed configuration has its key.
+The arguments are the context, the component and the key. */}}
+{{- define "isthmus.hasDefaultAfter04" -}}
+{{- $root := first . }}
+{{- if not $root.Values.compatibilityVersion }}
+{{- $component := index . 1 }}
+{{- $installed := lookup "v1" "ConfigMap" $root.Release.Namespace (print "isthmus-" $component) }}
+{{- if or (not $installed) (contains (last .) (dig "data" (print $component ".toml") "" $installed)) }}
+{{- "true" }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{- /* Otherwise AKS changes the selectors of the webhooks, and the next server-side apply has a conflict. */}}
 {{- define "isthmus.webhookAnnotations" -}}
 annotations: {admissions.enforcer/disabled: "true"}

@@ -3,6 +3,7 @@
 import json
 import re
 import subprocess
+from base64 import b64decode
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -13,7 +14,7 @@ import yaml
 from support import guides
 from support.cli import isthmus, report
 from support.components import CHART, helm
-from support.lab import ROOT, container_address, kubectl, run, wait_for
+from support.lab import ROOT, applied, container_address, kubectl, run, wait_for
 
 GUIDE = "tasks/access.md"
 PERMISSION_DENIED = 7
@@ -128,6 +129,40 @@ def test_operator_drains_only_its_cluster_and_the_audit_log_names_the_person(tmp
     lines = [line for line in isthmus("audit", "--last=100").splitlines() if "olga@example.com" in line]
     for expected in ("login .* operator of west", r"call_denied .*Drain: role_required +- +[\d.]+ via east", "100 % -> 0 %"):
         assert any(re.search(expected, line) for line in lines), lines
+
+
+def test_wildcard_for_the_crds_grants_no_role(tmp_path: Path) -> None:
+    role = {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", "metadata": {"name": "e2e-policies"}}
+    rules = [
+        {"apiGroups": ["isthmus.dev"], "resources": ["*"], "verbs": ["*"]},
+        {"apiGroups": ["certificates.k8s.io"], "resources": ["certificatesigningrequests"], "verbs": ["create", "get"]},
+    ]
+    binding = role | {
+        "kind": "ClusterRoleBinding",
+        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "e2e-policies"},
+        "subjects": [{"kind": "Group", "name": "policy-owners"}],
+    }
+
+    with applied(role | {"rules": rules}, binding, cluster="east"):
+        paul = member(tmp_path, "paul@example.com", "policy-owners")
+        wait_for(lambda: "paul@example.com has no role" in paul.run("login").stderr, True)
+
+
+def test_login_shows_the_prompt_of_a_credential_plugin(tmp_path: Path) -> None:
+    admin = yaml.safe_load(kubectl("config", "view", "--minify", "--raw", cluster="east"))["users"][0]["user"]
+    status = {
+        "clientCertificateData": b64decode(admin["client-certificate-data"]).decode(),
+        "clientKeyData": b64decode(admin["client-key-data"]).decode(),
+    }
+    api_version = "client.authentication.k8s.io/v1"
+    (tmp_path / "credential").write_text(json.dumps({"apiVersion": api_version, "kind": "ExecCredential", "status": status}))
+
+    # Like real plugins, it prompts only while it has no cached credential.
+    script = f"cd {tmp_path}; [ -e cached ] || {{ echo 'enter the code 1234' >&2; touch cached; }}; cat credential"
+    plugin = {"apiVersion": api_version, "command": "sh", "args": ["-c", script], "interactiveMode": "IfAvailable"}
+    result = person(tmp_path, {"exec": plugin}).run("login")
+
+    assert result.returncode == 0 and "enter the code 1234" in result.stderr, result.stderr
 
 
 def test_job_logs_in_with_its_service_account(tmp_path: Path) -> None:

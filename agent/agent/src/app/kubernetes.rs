@@ -7,6 +7,7 @@ use std::sync::Arc;
 use agent_imports::PlanConfig;
 use agent_kubernetes::apply::validation_errors::{self, ProblemFeeds};
 use agent_kubernetes::apply::{Controller, gateway_api_status};
+use agent_kubernetes::logins::RoleGroup;
 use agent_kubernetes::permissions::IDENTITY_SECRET;
 use agent_kubernetes::tokens::TokenReviewer;
 use agent_mcs::egress_ports::{EgressPorts, SavedPorts};
@@ -78,7 +79,7 @@ pub(super) struct FederationUpdates {
     /// Whether a server confirmed the last forwarded view.
     pub(super) view_confirmed: watch::Sender<bool>,
     /// Where users log in, if the agent may write.
-    pub(super) logins: Option<ApiServer>,
+    pub(super) logins: Option<(ApiServer, RoleGroup)>,
 }
 
 /// The parts that [`KubernetesTasks`] is built from.
@@ -210,7 +211,9 @@ impl KubernetesTasks {
             updates: FederationUpdates {
                 publish_states,
                 view_confirmed,
-                logins: kubernetes.write.then_some(api),
+                logins: kubernetes
+                    .write
+                    .then_some((api, kubernetes.login_api_group)),
             },
             status,
             cluster_dns,

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use agent_kubernetes::coredns::RestartPolicy;
+use agent_kubernetes::logins::RoleGroup;
 use agent_mcs::PortRange;
 use agent_objects::service_labels::ExportByLabel;
 use agent_policy::{ClusterDomain, RootNamespaces};
@@ -51,6 +52,7 @@ pub struct KubernetesConfig {
     /// How pods without a proxy reach imports.
     pub imports: ImportsConfig,
     pub export_by_label: ExportByLabel,
+    pub login_api_group: RoleGroup,
     /// How the agent adds `clusterset.local` to the cluster's DNS; `None`: an operator does.
     pub coredns: Option<RestartPolicy>,
     /// Whether it is a problem if the cluster's DNS does not forward `clusterset.local`.
@@ -213,6 +215,10 @@ pub(super) struct RawKubernetes {
     /// `services`, or `off` (default).
     #[serde(default)]
     export_by_label: ExportByLabel,
+    /// The API group of the RBAC rules that grant the roles of `isthmus login`: `login.isthmus.dev`, or
+    /// `isthmus.dev` (default).
+    #[serde(default)]
+    login_api_group: RoleGroup,
     /// Whether the agent adds `clusterset.local` to the configuration of the cluster's DNS, and
     /// keeps it there.
     #[serde(default)]
@@ -308,6 +314,7 @@ pub(super) fn parse(
         write: raw.write,
         imports: raw.imports,
         export_by_label: raw.export_by_label,
+        login_api_group: raw.login_api_group,
         coredns: raw.manage_coredns.then_some(if raw.restart_coredns {
             RestartPolicy::Always
         } else {

@@ -1,7 +1,7 @@
 //! Asks the API server which role its RBAC rules give to a user.
 //!
-//! A role is the verb `use` on the resource `roles` of the group `isthmus.dev`, which exists only in
-//! rules. Its name is `viewer`, `operator`, `operator:CLUSTER` or `admin`.
+//! A role is the verb `use` on the resource `roles`, which exists only in rules. Its name is
+//! `viewer`, `operator`, `operator:CLUSTER` or `admin`.
 
 use std::collections::BTreeSet;
 
@@ -13,16 +13,38 @@ use k8s_openapi::api::authorization::v1::{
 use k8s_openapi::api::certificates::v1::CertificateSigningRequestSpec;
 use kube::api::PostParams;
 use kube::{Api, Client};
+use serde::Deserialize;
 
 use crate::connect::ApiServerError;
 
 /// Maximum number of concurrent access reviews.
 const MAX_CONCURRENT: usize = 8;
 
+/// The API group of the resource `roles`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+pub enum RoleGroup {
+    /// The group of the CRDs, as in release 0.4. A wildcard for the CRDs also grants each role.
+    #[default]
+    #[serde(rename = "isthmus.dev")]
+    Shared,
+    #[serde(rename = "login.isthmus.dev")]
+    Separate,
+}
+
+impl RoleGroup {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Shared => "isthmus.dev",
+            Self::Separate => "login.isthmus.dev",
+        }
+    }
+}
+
 /// The user who has created `request`, with the highest role up to `wanted`. The API server sets
 /// the user's name and groups in a request, and they cannot change.
 pub(super) async fn authorize(
     client: &Client,
+    group: RoleGroup,
     request: &CertificateSigningRequestSpec,
     wanted: UserRole,
     clusters: Vec<ClusterId>,
@@ -35,14 +57,19 @@ pub(super) async fn authorize(
     };
 
     for role in [UserRole::Admin, UserRole::Operator] {
-        if may_use(client, request, role.to_string()).await? {
+        if may_use(client, group, request, role.to_string()).await? {
             return Ok(Some(user(role)));
         }
     }
 
     let reviews = stream::iter(clusters).map(|cluster| async move {
-        let is_allowed =
-            may_use(client, request, format!("{}:{cluster}", UserRole::Operator)).await?;
+        let is_allowed = may_use(
+            client,
+            group,
+            request,
+            format!("{}:{cluster}", UserRole::Operator),
+        )
+        .await?;
         Ok::<_, ApiServerError>(is_allowed.then_some(cluster))
     });
     let reviewed: Vec<Option<ClusterId>> = reviews.buffered(MAX_CONCURRENT).try_collect().await?;
@@ -54,7 +81,7 @@ pub(super) async fn authorize(
             ..user(UserRole::Operator)
         }));
     }
-    if !allowed.is_empty() || may_use(client, request, UserRole::Viewer.to_string()).await? {
+    if !allowed.is_empty() || may_use(client, group, request, UserRole::Viewer.to_string()).await? {
         return Ok(Some(user(UserRole::Viewer)));
     }
     Ok(None)
@@ -62,6 +89,7 @@ pub(super) async fn authorize(
 
 async fn may_use(
     client: &Client,
+    group: RoleGroup,
     request: &CertificateSigningRequestSpec,
     name: String,
 ) -> Result<bool, ApiServerError> {
@@ -72,7 +100,7 @@ async fn may_use(
             groups: request.groups.clone(),
             extra: request.extra.clone(),
             resource_attributes: Some(ResourceAttributes {
-                group: Some("isthmus.dev".to_owned()),
+                group: Some(group.name().to_owned()),
                 resource: Some("roles".to_owned()),
                 verb: Some("use".to_owned()),
                 name: Some(name),
