@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use crate::arguments::ConnectionArgs;
 use crate::failure::{Failure, Kind};
-use crate::kubectl::Cluster;
+use crate::kubectl::{Cluster, authenticate};
 use crate::verbs::ca::OutputDir;
 
 const FILE: &str = "clusterset.json";
@@ -184,9 +184,8 @@ impl Clusterset {
         context: Option<&str>,
         namespace: Option<&str>,
     ) -> Result<Cluster, Failure> {
-        let cluster = Cluster::open(context, self.system_namespace(namespace)).await?;
-        cluster.authenticate().await;
-        Ok(cluster)
+        authenticate(context).await;
+        Cluster::open(context, self.system_namespace(namespace)).await
     }
 
     /// The given namespace, or else the namespace of the saved clusters.

@@ -10,6 +10,7 @@ all namespaces:
   - create gatewayclasses.gateway.networking.k8s.io
   - create poddisruptionbudgets.policy
   - create serviceaccounts
+  - create serviceexports.multicluster.x-k8s.io
   - create serviceimports.multicluster.x-k8s.io
   - create services
   - create subjectaccessreviews.authorization.k8s.io
@@ -19,6 +20,7 @@ all namespaces:
   - delete endpointslices.discovery.k8s.io
   - delete poddisruptionbudgets.policy
   - delete serviceaccounts
+  - delete serviceexports.multicluster.x-k8s.io
   - delete serviceimports.multicluster.x-k8s.io
   - delete services
   - get secrets

@@ -9,12 +9,19 @@ from labels import shop
 from support import kind, resources
 from support.cli import EAST, INVENTORY, WEST, fails, inventory, report
 from support.components import helm
-from support.lab import SYSTEM, clusters, kubectl, wait_for
+from support.lab import DEPLOY, ENVIRONMENT, SYSTEM, clusters, kubectl, run, wait_for
 from support.sample import DEMO
 
 pytestmark = pytest.mark.usefixtures("few_pods")
 # The restarts of CoreDNS rename these.
 RESTARTED = ("Pod kube-system/coredns", "ReplicaSet kube-system/coredns")
+
+
+@pytest.fixture(autouse=True)
+def pinned_kubectl(monkeypatch: pytest.MonkeyPatch) -> None:
+    """An installed kubectl can be too old to read the kuberc of the CLI."""
+    directory = run(DEPLOY / "setup/kubernetes.sh", "kubectl").stdout.strip()
+    monkeypatch.setitem(ENVIRONMENT, "PATH", f"{directory}:{ENVIRONMENT['PATH']}")
 
 
 def remaining(cluster: str) -> set[str]:

@@ -1,7 +1,6 @@
 //! Reads and writes the objects of one cluster.
 
 use std::path::PathBuf;
-use std::process::Stdio;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -9,6 +8,7 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 use zeroize::Zeroizing;
 
+use super::credential_plugin::authenticate_with;
 use super::{ForwardedPort, ToolError, command, execute, forward_with, run};
 use crate::failure::{Failure, Kind};
 use crate::kubernetes::{List, decode_all, decode_object, kind_of};
@@ -46,21 +46,9 @@ impl Cluster {
         })
     }
 
-    /// Lets the credential plugin of the context, if it has one, talk to the user. All other
-    /// requests capture the input and output of `kubectl`, and use what the plugin has cached.
+    /// Lets the credential plugin of this cluster talk to the user.
     pub(crate) async fn authenticate(&self) {
-        let of_plugin = "--output=jsonpath={.users[0].user.exec.command}";
-        let plugin = self.run(&["config", "view", "--minify", of_plugin]).await;
-        if plugin.unwrap_or_default().is_empty() {
-            return;
-        }
-
-        let mut kubectl = self.configure(command(Some(&self.context)));
-        kubectl.args(["get", "--raw", "/version"]);
-        kubectl.stdin(Stdio::inherit()).stdout(Stdio::null());
-
-        // After a failure, the next request fails too, and names the cause.
-        kubectl.status().await.ok();
+        authenticate_with(|| self.configure(command(Some(&self.context)))).await;
     }
 
     /// The same cluster with another namespace.
