@@ -13,6 +13,9 @@ use super::{DAY_MILLIS, HOUR_MILLIS};
 const MAX_IMPORTS: usize = 8_000;
 /// A service without an export is a problem for this long after its last traffic or DNS query.
 const WITHDRAWN_MILLIS: u64 = 30_000;
+/// `isthmus check --connectivity` names its Services and namespaces so, and deletes them right after
+/// their use.
+const PROBE_PREFIX: &str = "isthmus-probe-";
 
 /// A service in one client cluster.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -43,6 +46,10 @@ impl Usage {
 
     pub(super) fn add(&mut self, client: &ClusterId, report: &TrafficReport, now: UnixMillis) {
         for ((service, server), stats) in &report.imports {
+            if is_probe(service) {
+                continue;
+            }
+
             let import = ClientImport {
                 service: service.clone(),
                 client: client.clone(),
@@ -111,4 +118,9 @@ impl Usage {
             now.since(known.last_used) < lifetime
         });
     }
+}
+
+fn is_probe(service: &ServiceId) -> bool {
+    let names = [service.namespace.as_str(), service.name.as_str()];
+    names.iter().any(|name| name.starts_with(PROBE_PREFIX))
 }
