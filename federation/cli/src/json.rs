@@ -67,9 +67,20 @@ pub(crate) fn typed<T: serde::de::DeserializeOwned>(value: &Value) -> T {
 
 #[cfg(test)]
 mod tests {
+    use agent_objects::service_labels::{LabeledExport, is_applied_by_user};
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn metadata_of_the_api_server_is_decoded_with_its_times() {
+        let time = "2027-01-04T12:04:05Z";
+        let manager = json!({"operation": "Apply", "time": time, "fieldsV1": {"f:spec": {}}});
+        let export = json!({"metadata": {"creationTimestamp": time, "managedFields": [manager]}});
+
+        let export: LabeledExport = decode(&export).unwrap();
+        assert!(is_applied_by_user(&export.metadata));
+    }
 
     #[test]
     fn later_layers_replace_lists_and_extend_maps() {
