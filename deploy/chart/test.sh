@@ -81,8 +81,9 @@ for values in "$here"/ci/*-values.yaml; do
     "$bin/helm" lint --quiet --strict "$here" --values "$values" >lint 2>&1 || problem "$name: helm lint: $(cat lint)"
     "$bin/helm" template isthmus "$here" --namespace isthmus-system --values "$values" >"$name.yaml" 2>render ||
         problem "$name: helm template: $(cat render)"
-    "$bin/helm3" template isthmus "$here" --namespace isthmus-system --values "$values" >/dev/null 2>render ||
+    "$bin/helm3" template isthmus "$here" --namespace isthmus-system --values "$values" >helm3.out 2>render ||
         problem "$name: helm 3 template: $(cat render)"
+    [ "$(grep isthmus.dev/config: "$name.yaml")" = "$(grep isthmus.dev/config: helm3.out)" ] || problem "$name: the other Helm restarts pods"
     "$bin/kubeconform" -strict -skip CustomResourceDefinition,PodMonitor,PrometheusRule,Certificate \
         -schema-location 'schemas/{{ .ResourceKind }}{{ .KindSuffix }}.json' "$name.yaml" >conform 2>&1 ||
         problem "$name: kubeconform: $(cat conform)"

@@ -154,7 +154,12 @@ spec:
         {{- include "isthmus.labels" . | nindent 8 }}
         {{- include "isthmus.more" (list .Values.server.podLabels 8) }}
       annotations:
-        isthmus.dev/config: {{ printf "%v %v" (omit .Values.server "maxUnavailable" "addedMembers") .Values.clusterset | sha256sum | trunc 16 | quote }}
+        {{- /* Helm 3 keeps the defaults that are null, and Helm 4 drops them. */}}
+        {{- $settings := omit .Values.server "maxUnavailable" "addedMembers" }}
+        {{- range $key, $value := .Values.server }}
+        {{- if kindIs "invalid" $value }}{{ $settings = omit $settings $key }}{{ end }}
+        {{- end }}
+        isthmus.dev/config: {{ printf "%v %v" $settings .Values.clusterset | sha256sum | trunc 16 | quote }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
