@@ -191,6 +191,14 @@ expect() { description "$2" | grep -q "^$3" || problem "$1: the CRD $2 has the d
 stand_in ServiceExport serviceexports multicluster.x-k8s.io v1alpha1
 cp -RL "$here" next
 sed -i 's/A FailoverPolicy /Upgraded /' next/files/crds/isthmus.dev_failoverpolicies.yaml
+# A busy API server can leave a deleted CRD behind, and kubectl would wait for it forever. No resource needs the finalizer.
+delete_crds() {
+    kubectl delete crd --selector app.kubernetes.io/part-of=isthmus --wait=false >/dev/null
+    for crd in $(kubectl get crd --selector app.kubernetes.io/part-of=isthmus -o name); do
+        kubectl patch "$crd" --type=merge --patch '{"metadata": {"finalizers": null}}' >/dev/null 2>&1 || true
+    done
+    [ -z "$(kubectl get crd --selector app.kubernetes.io/part-of=isthmus -o name)" ] || problem "the CRDs of the chart remain"
+}
 for helm in helm3 helm; do
     release "$helm" install isthmus "$here" --values "$here/ci/agent-values.yaml" --set crds.about=false
     [ -z "$(description clusterproperties.about.k8s.io)" ] || problem "$helm: crds.about=false has no effect"
@@ -199,7 +207,7 @@ for helm in helm3 helm; do
     expect "$helm" failoverpolicies.isthmus.dev Upgraded
     expect "$helm" clusterproperties.about.k8s.io 'A ClusterProperty'
     expect "$helm" serviceexports.multicluster.x-k8s.io foreign
-    kubectl delete crd --selector app.kubernetes.io/part-of=isthmus >/dev/null
+    delete_crds
 done
 # webhook_port PORT HELM-ARGUMENT...: the port of the webhook after this command.
 webhook_port() {
