@@ -42,7 +42,7 @@ pub enum ExportByLabel {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LabelSettings {
     pub export_by_label: ExportByLabel,
-    /// The namespace of Isthmus.
+    /// The system namespace.
     pub system_namespace: Option<Namespace>,
 }
 
