@@ -174,6 +174,12 @@ server:
   join: false
   # Set by `isthmus recover`. It selects a new data directory, in which the server waits for the rebuilt catalog.
   recovery: ""
+  # The members of the clusterset and their grants, the same at all servers. A change restarts nothing. Guide: docs/operations/gitops.md.
+  declared:
+    # Raise it with each change. The servers apply only a higher generation than the last one.
+    generation: 0
+    # By cluster, for example west: {credentialSha256: ..., namespaces: [shop], logins: viewer}.
+    clusters: {}
   # Whether a drained cluster serves clients that have no healthy exporter, unless the drain has --fence. Default: true, but false
   # in clustersets that were created by release 0.3 or earlier.
   drainsAreLastResort: null
@@ -261,7 +267,7 @@ agent:
   # All replicas serve, and one of them also writes. Guide: docs/operations/availability.md.
   replicas: 2
   join:
-    # Secret with the join token (key `token`), as printed by `isthmus token create --format secret`. Required only for the
+    # Secret with the join token or the declared credential (key `token`), from `isthmus token create` or `isthmus gitops`. Required only for the
     # first start. Afterwards, the agent's identity is in the Secret `isthmus-agent`.
     secret: isthmus-join
   # The CA of this cluster. By default, the agent creates one. It follows changes of the Secret without failed requests.

@@ -27,6 +27,7 @@ PHASES = {
     "labels": "an unchanged application that fails over with two labels, and shared routes",
     "uninstall": "`isthmus uninstall`",
     "disaster": "the loss of the cluster with the only server, in a new lab",
+    "gitops": "members and grants from Git, in new labs",
     "compromise": "the runbook for stolen credentials, in a new lab",
     "upgrade": "an upgrade from the previous release and its rollback, in a new lab",
     "releases": "upgrades from earlier releases, each in a new lab",

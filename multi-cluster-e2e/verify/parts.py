@@ -121,6 +121,7 @@ SOAK_IN_SHARED_LAB = [
 E2E_IN_OWN_LABS = [
     upgrade_from("upgrade", "upgrade", PREVIOUS_RELEASE),
     phase("disaster", Lab.OWN),
+    phase("gitops", Lab.OWN),
     phase("compromise", Lab.OWN),
 ]
 RELEASES = [earlier_release("0.3", "4688807e"), earlier_release("0.2", "ba4e20ca"), earlier_release("0.1", "db25686")]

@@ -77,6 +77,8 @@ pub struct Config {
     pub servers: Servers,
     /// The file with the join token. Not needed after joining.
     pub token_file: Option<PathBuf>,
+    /// The file with the encrypted clusterset CA, which `isthmus recover` needs.
+    pub recovery_file: Option<PathBuf>,
     /// The source of the cluster's objects.
     pub source: SourceConfig,
     /// The listener for gateways and Envoys.
@@ -112,6 +114,8 @@ pub struct Config {
     pub ca: CaSource,
     /// Lifetime of the certificates of gateways and workloads. They are renewed after half of it.
     pub certificate_lifetime: Duration,
+    /// Whether the CA was requested with name constraints.
+    pub expects_name_constraints: bool,
     /// Workloads that receive certificate files.
     pub workloads: Vec<FileWorkload>,
     /// The text of the file, for `/config`. It contains paths of secrets, but no secrets.

@@ -8,6 +8,7 @@ pub mod replica;
 mod view;
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use agent_exports::LocalView;
@@ -45,6 +46,8 @@ pub struct StatusPage {
     pub client: Arc<OnceLock<AgentHandle>>,
     /// Why the agent cannot join the federation.
     pub join_problem: watch::Receiver<Option<String>>,
+    /// The file with the encrypted clusterset CA, if the cluster should have one.
+    pub recovery_file: Option<PathBuf>,
     /// The objects of the cluster and their problems.
     pub source: watch::Receiver<Arc<SourceState>>,
     /// Errors in resources that only other objects, or the clusterset, show.
@@ -69,6 +72,8 @@ pub struct StatusPage {
     pub trust: watch::Receiver<Arc<ClusterTrust>>,
     /// Why the CA cannot be rotated.
     pub trust_problem: watch::Receiver<Option<String>>,
+    /// Whether the CA was requested with name constraints.
+    pub expects_name_constraints: bool,
     /// The certificates of the agent and its Envoys.
     pub certificates: Certificates,
     /// Why each JWKS cannot be fetched.

@@ -30,6 +30,7 @@ servers = {{ include "isthmus.servers" . }}
 server_overrides = { {{ toJson . }} = "isthmus-server.{{ $.Release.Namespace }}.svc:7400" }
 {{- end }}
 token_file = "/etc/isthmus/join/token"
+recovery_file = "/etc/isthmus/recovery/ca"
 
 [source.kubernetes]
 gateway_service = "isthmus-gateway"
@@ -60,6 +61,9 @@ leaf_seconds = {{ int . }}
 {{- $isTls := or .Values.agent.ca.issuerRef (eq (.Values.agent.ca.format | default "") "tls") }}
 cert = "/etc/isthmus/ca/{{ if $isTls }}tls.crt{{ else }}cert-chain.pem{{ end }}"
 key = "/etc/isthmus/ca/{{ if $isTls }}tls.key{{ else }}ca-key.pem{{ end }}"
+{{- if and .Values.agent.ca.issuerRef (eq (include "isthmus.newDefault" (list . .Values.agent.ca.nameConstraints true)) "true") }}
+expect_name_constraints = true
+{{- end }}
 {{- end }}
 
 {{ end -}}

@@ -4,7 +4,8 @@
 
 {{- /* Labels of all objects. */}}
 {{- define "isthmus.labels" -}}
-helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63 | trimAll "-_." }}
+{{- /* Flux appends the commit to the version, which would restart all pods with each commit. */ -}}
+helm.sh/chart: {{ printf "%s-%s" .Chart.Name (.Chart.Version | splitList "+" | first) | trunc 63 | trimAll "-_." }}
 app.kubernetes.io/part-of: isthmus
 app.kubernetes.io/instance: {{ .Release.Name }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}

@@ -184,6 +184,7 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /etc/isthmus/config, readOnly: true}
             - {name: join, mountPath: /etc/isthmus/join, readOnly: true}
+            - {name: recovery, mountPath: /etc/isthmus/recovery, readOnly: true}
             {{- if include "isthmus.caSecret" . }}
             - {name: ca, mountPath: /etc/isthmus/ca, readOnly: true}
             {{- end }}
@@ -196,6 +197,9 @@ spec:
         - name: join
           # Optional: an agent that has joined needs no token.
           secret: {secretName: {{ .Values.agent.join.secret }}, optional: true, defaultMode: 0440}
+        - name: recovery
+          # It is encrypted. The agent only reports whether it exists.
+          secret: {secretName: isthmus-recovery, optional: true, defaultMode: 0440}
         {{- with include "isthmus.caSecret" . }}
         - name: ca
           secret: {secretName: {{ . }}, defaultMode: 0440}

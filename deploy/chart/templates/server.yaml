@@ -25,6 +25,7 @@ data:
     {{- if kindIs "bool" .Values.server.drainsAreLastResort }}
     drains_are_last_resort = {{ .Values.server.drainsAreLastResort }}
     {{- end }}
+    declaration = "/etc/isthmus/declared/declared.json"
     api_listen = "{{ .Values.listenAddress }}:7400"
     raft_listen = "{{ .Values.listenAddress }}:7401"
     http_listen = "{{ .Values.listenAddress }}:7402"
@@ -75,6 +76,20 @@ data:
     api = {{ .api | toJson }}
     raft = {{ .raft | toJson }}
     {{- end }}
+{{- $declared := .Values.server.declared | default dict }}
+{{- if or $declared.generation $declared.clusters }}
+---
+# It has no secret. But its author is an administrator of the clusterset, and fewer users can write Secrets than ConfigMaps.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: isthmus-declared
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "isthmus.labels" . | nindent 4 }}
+data:
+  declared.json: {{ dict "generation" (int64 $declared.generation) "clusters" ($declared.clusters | default dict) | toJson | b64enc }}
+{{- end }}
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -155,7 +170,7 @@ spec:
         {{- include "isthmus.more" (list .Values.server.podLabels 8) }}
       annotations:
         {{- /* Helm 3 keeps the defaults that are null, and Helm 4 drops them. */}}
-        {{- $settings := omit .Values.server "maxUnavailable" "addedMembers" }}
+        {{- $settings := omit .Values.server "maxUnavailable" "addedMembers" "declared" }}
         {{- range $key, $value := .Values.server }}
         {{- if kindIs "invalid" $value }}{{ $settings = omit $settings $key }}{{ end }}
         {{- end }}
@@ -217,6 +232,7 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /etc/isthmus/config, readOnly: true}
             - {name: ca, mountPath: /etc/isthmus/ca, readOnly: true}
+            - {name: declared, mountPath: /etc/isthmus/declared, readOnly: true}
             - {name: data, mountPath: /var/lib/isthmus}
             {{- include "isthmus.more" (list .Values.server.extraVolumeMounts 12) }}
       volumes:
@@ -225,6 +241,8 @@ spec:
           configMap: {name: isthmus-server}
         - name: ca
           secret: {secretName: {{ .Values.server.ca.secret }}, defaultMode: 0440}
+        - name: declared
+          secret: {secretName: isthmus-declared, optional: true}
       {{- include "isthmus.nodeSelector" .Values.server | nindent 6 }}
       {{- with .Values.server.tolerations }}
       tolerations: {{- toYaml . | nindent 8 }}

@@ -10,6 +10,7 @@ mod drain;
 mod drain_target;
 mod explain;
 mod failover;
+mod gitops;
 mod help;
 mod machine;
 mod members;
@@ -41,6 +42,7 @@ pub use self::drain::{DrainArgs, ScopeArgs, UndrainArgs};
 pub use self::drain_target::DrainTarget;
 pub use self::explain::{ExplainArgs, RequestArgs};
 pub use self::failover::{FailoverCommand, RehearseArgs};
+pub use self::gitops::{GitopsCommand, GitopsInitArgs, NamedCluster};
 pub use self::machine::{MachineCommand, MachineTokenArgs};
 pub use self::members::MembersCommand;
 pub use self::migrate::MigrateArgs;
@@ -240,8 +242,12 @@ pub enum Verb {
     ///
     /// Keeps members, removals, revocations, grants and drains. Needs a kubeconfig, and either
     /// --home or the recovery key that `install` has saved. The old servers stop when they return.
-    /// Run it again after an interruption.
+    /// Run it again after an interruption. If a tool applies the chart from Git, the command says what
+    /// to commit, and waits for the sync.
     Recover(RecoverArgs),
+    /// Write a repository and Secrets for Argo CD, Flux or Terraform, without contacting a cluster.
+    #[command(subcommand)]
+    Gitops(GitopsCommand),
     /// Remove a cluster from the clusterset, and Isthmus from the cluster.
     ///
     /// Refuses while pods have a sidecar, or if the other clusters would lose their federation

@@ -90,7 +90,9 @@ impl Client {
         if let Some(login) = login
             && saved.is_empty()
         {
-            return Self::new(&login.servers, identity.as_ref());
+            let mut client = Self::new(&login.servers, identity.as_ref())?;
+            client.open_tunnels(login.tunnels.iter().collect()).await;
+            return Ok(client);
         }
 
         let servers: Vec<String> = saved.iter().map(|(member, _)| member.api.clone()).collect();
@@ -104,21 +106,27 @@ impl Client {
             );
         }
 
-        let tunnels = join_all(
-            saved
-                .iter()
-                .map(|(member, cluster)| tunnel(&member.api, cluster)),
-        )
-        .await;
+        let clusters = saved
+            .iter()
+            .map(|(member, cluster)| (&member.api, *cluster));
+        client.open_tunnels(clusters.collect()).await;
+        Ok(client)
+    }
 
-        for (server, tunnel) in servers.into_iter().zip(tunnels) {
+    /// Forwards a port for each server that accepts no direct connection.
+    async fn open_tunnels(&mut self, servers: Vec<(&String, &Cluster)>) {
+        let tunnels = servers
+            .iter()
+            .map(|(address, cluster)| tunnel(address, cluster));
+        let tunnels = join_all(tunnels).await;
+
+        for ((address, _), tunnel) in servers.into_iter().zip(tunnels) {
             if let Some(tunnel) = tunnel {
-                client.admin.add_tunnel(server, tunnel.address.clone());
-                client.tunnels.push(Arc::new(tunnel));
+                self.admin
+                    .add_tunnel(address.clone(), tunnel.address.clone());
+                self.tunnels.push(Arc::new(tunnel));
             }
         }
-
-        Ok(client)
     }
 
     /// Reads the operator's certificate. Connects on the first call only.

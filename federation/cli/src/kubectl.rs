@@ -15,7 +15,7 @@ use tokio::process::{Child, ChildStdout, Command};
 
 pub(crate) use self::agent::{AGENT_PORT, Agent};
 pub(crate) use self::agent_status::AgentStatus;
-pub(crate) use self::cluster::{Cluster, parse_objects};
+pub(crate) use self::cluster::{Cluster, FIELD_MANAGER, parse_objects};
 pub(crate) use self::credential_plugin::authenticate;
 pub(crate) use self::pages::Pages;
 pub(crate) use self::tool_error::ToolError;

@@ -1,5 +1,6 @@
 //! The directory `login` in `--home`: the files of `--identity`, and the addresses of the servers.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -14,15 +15,19 @@ use federation_trust::user::read_user;
 
 use crate::failure::{Failure, Kind};
 use crate::home::Home;
+use crate::kubectl::Cluster;
 use crate::verbs::ca::{OutputDir, read};
 
 /// One address on each line.
 const SERVERS_FILE: &str = "servers";
+/// The clusters of the servers that this machine cannot reach directly, by address. JSON.
+const TUNNELS_FILE: &str = "tunnels.json";
 
 #[derive(Debug)]
 pub(crate) struct SavedLogin {
     pub(crate) directory: PathBuf,
     pub(crate) servers: Vec<String>,
+    pub(crate) tunnels: BTreeMap<String, Cluster>,
 }
 
 impl SavedLogin {
@@ -30,7 +35,10 @@ impl SavedLogin {
         let directory = directory(home);
         let servers = read(&directory.join(SERVERS_FILE)).ok()?;
 
+        let tunnels = read(&directory.join(TUNNELS_FILE)).unwrap_or_default();
+
         Some(Self {
+            tunnels: serde_json::from_str(&tunnels).unwrap_or_default(),
             servers: servers.split_whitespace().map(str::to_owned).collect(),
             directory,
         })
@@ -40,6 +48,7 @@ impl SavedLogin {
         home: &Home,
         identity: &Identity,
         access: &ServerAccess,
+        tunnels: &BTreeMap<String, Cluster>,
     ) -> Result<(), Failure> {
         let (chain, key) = identity.to_pem();
         let out = OutputDir {
@@ -52,6 +61,7 @@ impl SavedLogin {
             ("cert.pem", &chain),
             ("ca.pem", &access.ca),
             (SERVERS_FILE, &format!("{}\n", access.servers.join("\n"))),
+            (TUNNELS_FILE, &format!("{:#}\n", serde_json::json!(tunnels))),
         ])
         .map(drop)
     }

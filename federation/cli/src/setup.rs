@@ -23,6 +23,7 @@ pub(crate) mod probes;
 pub(crate) mod rollout;
 pub(crate) mod sealed_ca;
 pub(crate) mod server;
+pub(crate) mod synced;
 pub(crate) mod target;
 
 use std::fmt::Display;

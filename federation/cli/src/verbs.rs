@@ -18,6 +18,7 @@ pub mod explain_gateway;
 pub mod explain_pod;
 pub mod explain_request;
 mod gather;
+mod gitops;
 pub mod incidents;
 pub mod inject;
 mod install;
@@ -71,6 +72,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     match verb {
         Verb::Status => without_servers::status(&connection, output).await,
         Verb::Recover(arguments) => recover::run(&connection, &arguments, output).await,
+        Verb::Gitops(command) => gitops::run(&connection, command, output).await,
         Verb::Promote(arguments) => print(&promote::run(&connection, &arguments).await?, output),
         Verb::Install(arguments) => install::run(&connection, &arguments, output).await,
         Verb::Join(arguments) => join::run(&connection, &arguments, output).await,
@@ -94,7 +96,12 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
                 critical_only,
             };
 
-            let mut check = check::check(&connect().await?, options).await?;
+            let client = connect().await?;
+            let mut check = check::check(&client, options).await?;
+            if !critical_only {
+                let risks = check::verify_secrets(&connection, &client).await;
+                check.recovery_risks.extend(risks);
+            }
             if connectivity {
                 check.add_results(
                     connectivity::check(&connection, &clusters, &skipped, options.wait).await?,

@@ -42,6 +42,8 @@ pub struct Diagnostics {
     pub export_notes: Vec<ExportNote>,
     /// The imported services whose local Service has the label `isthmus.dev/cluster-local`.
     pub local_names: BTreeMap<ServiceId, LocalName>,
+    /// Whether the cluster has no encrypted copy of the clusterset CA. False without Kubernetes.
+    pub lacks_recovery_secret: bool,
 }
 
 /// Where the `cluster.local` name of a Service leads, if it should fail over.
@@ -84,6 +86,9 @@ pub struct CaIssuer {
     pub root: String,
     /// The key identifier of the root, in hex.
     pub root_key_id: String,
+    /// The name constraints of the CA and its issuers, as text; empty if there are none. `None` from
+    /// an earlier release.
+    pub name_constraints: Option<String>,
 }
 
 /// A root CA, and the clusters whose CAs are below it.
@@ -103,6 +108,15 @@ impl CaIssuer {
             "self-signed"
         } else {
             &self.issuer
+        }
+    }
+
+    /// `None` if they are unknown, or if the CA has no root that other parties could trust.
+    pub fn describe_name_constraints(&self) -> Option<&str> {
+        match self.name_constraints.as_deref()? {
+            "" if self.issuer.is_empty() => None,
+            "" => Some("none"),
+            text => Some(text),
         }
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::call_problem::CallProblem;
+use super::declaration::DeclarationHealth;
 use super::history::HistoryHealth;
 use super::ignored::IgnoredResource;
 use super::local_failure::{LocalFailure, LocalFailures};
@@ -51,6 +52,7 @@ pub struct FederationHealth {
     pub history: HistoryHealth,
     /// Clocks, rotations and returning clusters.
     pub time: TimeHealth,
+    pub declaration: DeclarationHealth,
 }
 
 /// What needs attention in a cluster: its proxies, and the failures that its agent reports.
@@ -134,6 +136,7 @@ impl FederationHealth {
         problems.extend(self.mixed_versions());
         problems.extend(self.cluster_problems());
         problems.extend(self.history.problems());
+        problems.extend(self.declaration.problems());
         problems.extend(self.time.problems());
 
         let quorum = self.quorum_problem();

@@ -12,6 +12,7 @@
 
 pub mod call_problem;
 pub mod calls;
+mod declaration;
 pub mod diagnostics;
 pub mod federation;
 pub mod history;
@@ -27,6 +28,7 @@ pub mod time;
 
 pub use call_problem::{CallProblem, ClustersetCalls};
 pub use calls::{CallHealth, CallerView, Cause, HealthState};
+pub use declaration::DeclarationHealth;
 pub use diagnostics::Diagnostics;
 pub use federation::{
     ExpiredCluster, FederationHealth, ProxyProblems, RefusedAgent, ServerAnswer, ServerHealth,

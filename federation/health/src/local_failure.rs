@@ -45,11 +45,13 @@ pub enum FailureKind {
     TrustIncomplete,
     /// An export of the cluster has the same term as the active cluster of its service.
     TermConflict,
+    /// The issuer of the cluster's CA has dropped the requested name constraints.
+    NameConstraintsMissing,
 }
 
 impl FailureKind {
     /// All kinds.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::WatchesFailing,
         Self::WritesRejected,
         Self::DnsNotForwarded,
@@ -65,6 +67,7 @@ impl FailureKind {
         Self::JwksUnavailable,
         Self::TrustIncomplete,
         Self::TermConflict,
+        Self::NameConstraintsMissing,
     ];
 
     /// The code in JSON, metrics and messages.
@@ -85,6 +88,7 @@ impl FailureKind {
             Self::JwksUnavailable => "jwks_unavailable",
             Self::TrustIncomplete => "trust_incomplete",
             Self::TermConflict => "term_conflict",
+            Self::NameConstraintsMissing => "name_constraints_missing",
         }
     }
 
@@ -121,6 +125,9 @@ impl FailureKind {
                 format!("proxies reject valid certificates of {cluster} or of a partner")
             }
             Self::TermConflict => format!("{cluster} and another cluster both claim to be active"),
+            Self::NameConstraintsMissing => {
+                format!("the CA of {cluster} can sign any host name under its root")
+            }
             Self::LinkLossy => format!("{cluster} avoids a link that loses packets"),
         }
     }

@@ -159,6 +159,14 @@ pub enum Problem {
         /// For how many milliseconds.
         millis: u64,
     },
+    /// The declaration in the file of a server is invalid, old or rejected.
+    DeclarationIgnored {
+        /// The id of the server.
+        server: u64,
+        cause: String,
+    },
+    /// A command has changed what the declaration says about a cluster.
+    DeclarationDiffers { cluster: String, cause: String },
     /// The exports of some services differ between clusters.
     ConflictingExports {
         /// Number of services.
@@ -239,6 +247,8 @@ impl Problem {
             | Self::LinkSlow(_)
             | Self::AgentRefused(_)
             | Self::AgentDisconnected { .. }
+            | Self::DeclarationIgnored { .. }
+            | Self::DeclarationDiffers { .. }
             | Self::ConflictingExports { .. }
             | Self::PodsWithoutSidecar { .. }
             | Self::PolicyNotEnforced { .. }
@@ -276,6 +286,8 @@ impl Problem {
             Self::AgentRefused(_) => "agent_refused",
             Self::ClusterExpired { .. } => "cluster_expired",
             Self::AgentDisconnected { .. } => "agent_disconnected",
+            Self::DeclarationIgnored { .. } => "declaration_ignored",
+            Self::DeclarationDiffers { .. } => "declaration_differs",
             Self::ConflictingExports { .. } => "conflicting_exports",
             Self::PodsWithoutSidecar { .. } => "pods_without_sidecar",
             Self::PolicyNotEnforced { .. } => "policy_not_enforced",
@@ -313,6 +325,7 @@ impl Problem {
             Self::ServerUnreachable { server, .. }
             | Self::ServerLagging { server, .. }
             | Self::ServerStalled { server }
+            | Self::DeclarationIgnored { server, .. }
             | Self::DiskFull { server } => format!("server {server}"),
             Self::ClockDiffers { owner, .. } => owner.clone(),
             Self::CertificateExpiring { what, .. } => what.clone(),
@@ -336,6 +349,7 @@ impl Problem {
             | Self::TokenNeeded { cluster }
             | Self::ClusterExpired { cluster, .. }
             | Self::DrainLost { cluster, .. }
+            | Self::DeclarationDiffers { cluster, .. }
             | Self::AgentOutdated { cluster, .. }
             | Self::AgentDisconnected { cluster, .. }
             | Self::PodsWithoutSidecar { cluster, .. }
@@ -349,6 +363,7 @@ impl Problem {
             | Self::ServerStalled { .. }
             | Self::ServerLagging { .. }
             | Self::DiskFull { .. }
+            | Self::DeclarationIgnored { .. }
             | Self::ConflictingExports { .. }
             | Self::ClockDiffers { .. }
             | Self::CertificateExpiring { .. }

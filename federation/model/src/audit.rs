@@ -58,13 +58,13 @@ pub enum Change {
         /// The cluster that could join with it.
         cluster: ClusterId,
     },
-    /// A cluster joined with its token.
+    /// A cluster joined with its token or its declared credential.
     TokenRedeemed,
     /// An operator allowed a join token to replace the owner of a cluster.
     ReplacementAllowed {
         cluster: ClusterId,
     },
-    /// An agent joined with such a token, and replaced the owner.
+    /// An agent joined with such a token or a declared credential, and replaced the owner.
     OwnerReplaced,
     /// The agent of a cluster without an owner became its owner.
     OwnerRecorded,
@@ -176,6 +176,10 @@ pub enum Change {
         server: ServerId,
     },
     Access(Access),
+    /// The servers applied a declaration. The following records list its changes.
+    MembersDeclared {
+        generation: u64,
+    },
 }
 
 /// An event that changes nothing.
@@ -252,6 +256,7 @@ impl Change {
             Self::ClockStepped { .. } => "clock_stepped",
             Self::ClusterRemoved { .. } => "cluster_removed",
             Self::ClusterGranted { .. } => "cluster_granted",
+            Self::MembersDeclared { .. } => "members_declared",
             Self::IntermediateLoaded { .. } => "intermediate_loaded",
             Self::Access(Access::Login { .. }) => "login",
             Self::Access(Access::Denied { .. }) => "call_denied",
@@ -275,6 +280,7 @@ impl Change {
             | Self::RotationAborted { cluster }
             | Self::ClusterGranted { cluster }
             | Self::ClusterRemoved { cluster } => cluster.to_string(),
+            Self::MembersDeclared { generation } => format!("generation {generation}"),
             Self::IntermediateLoaded { server } => format!("server {server}"),
             Self::Access(Access::Login { role, serial }) => format!("{role}, certificate {serial}"),
             Self::Access(Access::Denied { method, reason, .. }) => format!("{method}: {reason}"),

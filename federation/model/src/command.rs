@@ -12,6 +12,7 @@ use crate::bundle::Bundle;
 use crate::cluster::Gateway;
 use crate::cluster_grant::GrantUpdate;
 use crate::connectivity::Connectivity;
+use crate::declaration::{Declaration, DeclaredState};
 use crate::drain::{DrainOptions, DrainScope, Traffic};
 use crate::endpoint_list::ExportPatch;
 use crate::export::Export;
@@ -373,6 +374,11 @@ pub enum Command {
         server: ServerId,
         intermediate: Intermediate,
     },
+    /// Applies the declaration in the file of a server. Since [`DECLARATIONS_COMMAND_SET`].
+    Declare(Box<Declaration>),
+    /// Adds what an agent has stored about declarations in an earlier incarnation. The proposing
+    /// server has verified its signature. Since [`DECLARATIONS_COMMAND_SET`].
+    MergeDeclared(Arc<DeclaredState>),
     /// Records a login or a denied call in the audit log. Since [`ROLES_COMMAND_SET`].
     RecordAccess { actor: Actor, access: Access },
     /// Records an operation on the servers in the audit log.
@@ -386,7 +392,7 @@ pub enum Command {
 
 /// The newest set of commands that this release can apply. Servers propose a command only when all
 /// members know it, because the others could not read the log entry.
-pub const COMMAND_SET: u32 = 11;
+pub const COMMAND_SET: u32 = 12;
 
 /// The first set whose servers store endpoint lists. Earlier ones would drop them, and have another
 /// catalog.
@@ -422,6 +428,9 @@ pub const ROLES_COMMAND_SET: u32 = 10;
 /// The first set whose servers keep claims, provisional VIPs and shared routes, tell a rollout from
 /// a failure, and drop the join tokens after a rollback.
 pub const CLAIMS_COMMAND_SET: u32 = 11;
+
+/// The first set whose servers store declarations.
+pub const DECLARATIONS_COMMAND_SET: u32 = 12;
 
 impl Command {
     /// The cluster whose agent sends this command; `None` if an operator, a joining cluster or a

@@ -59,6 +59,12 @@ impl GlobalHost {
         &self.0
     }
 
+    /// Whether it is a wildcard such as `*.com`.
+    pub fn covers_top_level_domain(&self) -> bool {
+        let domain = self.0.strip_prefix("*.");
+        domain.is_some_and(|domain| !domain.contains('.'))
+    }
+
     /// The entry of `entries` with the most specific name that covers this one.
     pub fn find_in<'a, T>(&self, entries: &'a BTreeMap<Self, T>) -> Option<(&'a Self, &'a T)> {
         self.patterns()

@@ -7,7 +7,7 @@
 //! | topic | modules |
 //! |---|---|
 //! | names and addresses | [`ids`], [`trust_domain`], [`spiffe_id`], [`ip_family`], [`vip`] |
-//! | clusters and services | [`cluster`], [`named_gateway`], [`connectivity`], [`export`], [`endpoint`], [`endpoint_list`], [`drain`], [`token`] |
+//! | clusters and services | [`cluster`], [`named_gateway`], [`connectivity`], [`export`], [`endpoint`], [`endpoint_list`], [`drain`], [`token`], [`declaration`] |
 //! | trust | [`bundle`], [`rotation`], [`revocation`], [`relationship`] (SPIFFE Federation) |
 //! | replicated state | [`command`] → [`state`] or a [`rejection`]; [`session`], [`audit`], [`backup`] |
 //! | without the servers | [`history`], [`operator_state`], [`traffic_override`], [`active_cluster`] |
@@ -36,6 +36,7 @@ pub mod cluster;
 pub mod cluster_grant;
 pub mod command;
 pub mod connectivity;
+pub mod declaration;
 pub mod drain;
 pub mod edge;
 pub mod endpoint;

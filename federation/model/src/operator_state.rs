@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::bundle::Bundle;
 use crate::cluster_grant::ClusterGrant;
+use crate::declaration::DeclaredState;
 use crate::drain::{Drain, DrainScope};
 use crate::global_host::{GlobalHost, HostGrant};
 use crate::history::Lineage;
@@ -39,6 +40,9 @@ pub struct OperatorState {
     #[serde(rename = "drains_are_last_resort")]
     pub has_new_defaults: bool,
     pub decisions: Arc<Decisions>,
+    /// Not among the decisions, because release 0.4 cannot decode another kind of decision.
+    #[serde(default, skip_serializing_if = "DeclaredState::is_empty")]
+    pub declared: Arc<DeclaredState>,
 }
 
 impl OperatorState {
@@ -235,14 +239,12 @@ impl Decisions {
         let mut clusters = BTreeSet::new();
         for dated in self.iter() {
             if let Decision::Revocation {
-                what: Revoked::Identity(id),
+                what,
                 is_lifted: false,
                 ..
             } = &dated.decision
-                && id.trust_domain() == clusterset
-                && let Some(cluster) = id.path().strip_prefix("/isthmus/agent/")
             {
-                clusters.extend(cluster.parse::<ClusterId>());
+                clusters.extend(what.agent_of(clusterset));
             }
         }
         clusters
@@ -306,6 +308,15 @@ impl Decisions {
             if dated.decision != before {
                 dated.at = dated.at.plus(1);
             }
+        }
+    }
+
+    /// The clusters to which `host` is granted, also if they are not registered.
+    pub(crate) fn grants_for(&self, host: &GlobalHost) -> BTreeMap<ClusterId, HostGrant> {
+        let recorded = self.get(&Subject::Grant(host.clone()));
+        match recorded.map(|dated| &dated.decision) {
+            Some(Decision::Grant { grants, .. }) => grants.clone(),
+            _ => BTreeMap::new(),
         }
     }
 

@@ -170,6 +170,26 @@ pub enum Rejection {
         namespace: Namespace,
     },
     /// A list exceeds its limit.
+    #[error(
+        "a removal or revocation has ended this credential of {cluster}; declare a new one: isthmus gitops credential \
+         --cluster {cluster}"
+    )]
+    CredentialEnded { cluster: ClusterId },
+    #[error(
+        "this agent can replace the present agent of {cluster} only when that cluster is gone, but {reason}"
+    )]
+    ClusterNotGone { cluster: ClusterId, reason: String },
+    #[error(
+        "it has generation {given}, and generation {applied} is applied; raise the generation above {applied}"
+    )]
+    StaleDeclaration { given: u64, applied: u64 },
+    #[error(
+        "it would remove the export of {service} in {cluster}; delete that export first, or declare `force: true` for {cluster}"
+    )]
+    DeclarationRemovesExport {
+        cluster: ClusterId,
+        service: ServiceId,
+    },
     #[error("{what}: {given} given, at most {max} allowed")]
     TooMany {
         /// The name of the list.
@@ -222,6 +242,10 @@ impl Rejection {
             Self::DrainsChanged => "drains_changed",
             Self::NoDrain { .. } => "no_drain",
             Self::NamespaceNotGranted { .. } => "namespace_not_granted",
+            Self::CredentialEnded { .. } => "credential_ended",
+            Self::ClusterNotGone { .. } => "cluster_not_gone",
+            Self::StaleDeclaration { .. } => "stale_declaration",
+            Self::DeclarationRemovesExport { .. } => "declaration_removes_export",
             Self::TooMany { .. } => "too_many",
         }
     }

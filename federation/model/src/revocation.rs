@@ -5,7 +5,9 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::ids::ClusterId;
 use crate::spiffe_id::SpiffeId;
+use crate::trust_domain::TrustDomain;
 
 /// Maximum number of revocations in one trust domain. A CA rotation removes those of single
 /// certificates.
@@ -20,6 +22,18 @@ pub enum Revoked {
     Identity(SpiffeId),
     /// A single certificate.
     Certificate(Serial),
+}
+
+impl Revoked {
+    /// The cluster whose agent this is, if it is the SPIFFE ID of an agent.
+    pub fn agent_of(&self, clusterset: &TrustDomain) -> Option<ClusterId> {
+        match self {
+            Self::Identity(id) if id.trust_domain() == clusterset => {
+                id.path().strip_prefix("/isthmus/agent/")?.parse().ok()
+            }
+            Self::Identity(_) | Self::Certificate(_) => None,
+        }
+    }
 }
 
 /// A certificate serial number, without leading zeros.

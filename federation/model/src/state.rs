@@ -10,6 +10,9 @@ mod claims;
 mod clock;
 mod cluster_grants;
 mod decisions;
+mod declarations;
+mod declared_credentials;
+mod declared_drift;
 mod drains;
 mod exports;
 mod gateway_drains;
@@ -34,6 +37,7 @@ use serde::{Deserialize, Serialize};
 
 pub use apply::{Applied, Outcome};
 pub use changes::{Change, ChangeLog, ChangeLogTail, Position};
+pub use declared_credentials::{GONE_MILLIS, GONE_WITHOUT_WITNESS_MILLIS};
 pub use rebuild::Remains;
 pub use removed_clusters::MAX_REMOVED_CLUSTERS;
 pub use trust::RemovedCluster;
@@ -42,6 +46,7 @@ use crate::active_cluster::ActiveCluster;
 use crate::audit::Audit;
 use crate::bundle::Bundle;
 use crate::cluster::Cluster;
+use crate::declaration::DeclaredState;
 use crate::drain::{Drain, DrainScope};
 use crate::export::Export;
 use crate::failover_inputs::FailoverInputs;
@@ -149,6 +154,8 @@ pub struct State {
     /// The intermediate CA that each server last had.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     intermediates: BTreeMap<ServerId, Intermediate>,
+    #[serde(default, skip_serializing_if = "DeclaredState::is_empty")]
+    declared: Arc<DeclaredState>,
 }
 
 impl State {

@@ -57,7 +57,7 @@ pub struct JoinToken {
     pub replaces_owner: bool,
 }
 
-/// A request to redeem a join token.
+/// A request to join with a join token or a declared credential.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Join {
     /// Hash of the token's secret.

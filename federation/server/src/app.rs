@@ -39,7 +39,7 @@ use crate::metrics::{ClusterCollector, Metrics, NodeCollector, WatchCollector};
 use crate::revocation;
 use crate::services::{Context, DashboardAddresses, Replacement};
 use crate::trust::{Trust, intermediate};
-use crate::{clock, command_set, rotation_deadlines, unused_vips};
+use crate::{clock, command_set, declaration, rotation_deadlines, unused_vips};
 
 /// How long a stopping leader waits for another server to take over.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -161,6 +161,7 @@ pub struct App {
     /// Directory of the history.
     history: PathBuf,
     ca_files: CaFiles,
+    declaration: Option<PathBuf>,
 }
 
 impl App {
@@ -257,6 +258,7 @@ impl App {
             fetcher,
             history,
             ca_files: config.ca,
+            declaration: config.declaration,
         })
     }
 
@@ -285,6 +287,7 @@ impl App {
             fetcher,
             history,
             ca_files,
+            declaration,
         } = self;
 
         let tasks = &process.tasks;
@@ -299,6 +302,11 @@ impl App {
             let following =
                 intermediate::follow(Arc::clone(&context.trust), ca_files, context.node.clone());
             spawn_until_drained(process, "intermediate CA", following);
+        }
+
+        if let Some(file) = declaration {
+            let following = declaration::follow(Arc::clone(&context), file);
+            spawn_until_drained(process, "declaration", following);
         }
 
         if let Some(bundles) = bundles {

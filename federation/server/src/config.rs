@@ -64,6 +64,9 @@ pub struct Config {
     /// for longer needs a join token. 0: no limit. Absent: 0, but 90 in clustersets that were
     /// created by release 0.3 or earlier.
     pub max_offline_days: Option<u32>,
+    /// YAML or JSON file that declares the members and their grants. The server reads changes
+    /// without a restart. A missing file declares nothing.
+    pub declaration: Option<PathBuf>,
     /// Ranges of the VIPs. Ignored once a VIP is allocated.
     #[serde(default)]
     pub vips: VipConfig,

@@ -20,6 +20,7 @@ mod clock;
 mod command_set;
 pub mod config;
 pub mod dashboard;
+mod declaration;
 pub mod expiry;
 pub mod federated_bundles;
 pub mod health;

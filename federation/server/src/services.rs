@@ -60,6 +60,7 @@ use self::agent_stream::AgentStream;
 pub use self::dashboard::DashboardAddresses;
 use self::ownership::RefusedAgents;
 pub use self::replacement::Replacement;
+pub(crate) use self::trust_domains::may_own;
 pub use self::watch::{Lag, WatchLags};
 
 /// How long a response may wait until this server has applied the change.
@@ -113,6 +114,8 @@ pub struct Context {
     pub drains_are_last_resort: Option<bool>,
     /// Replaces the default of the catalog, if it is configured. Zero: no limit.
     pub max_offline_days: Option<u32>,
+    /// Why the declaration in this server's file is not applied.
+    pub(crate) ignored_declaration: channel::Sender<Option<String>>,
     /// Limits the audit records of denied calls.
     pub(crate) denials: RecentDenials,
     joins: join::JoinLimits,
@@ -162,6 +165,7 @@ impl Context {
             drains_are_last_resort: None,
             max_offline_days: None,
             denials: RecentDenials::default(),
+            ignored_declaration: channel::Sender::default(),
             joins,
             started,
         }
@@ -326,7 +330,10 @@ impl Context {
             Rejection::UnknownToken
             | Rejection::TokenExpired { .. }
             | Rejection::TokenUsed
-            | Rejection::TokenForOtherCluster { .. } => Code::PermissionDenied,
+            | Rejection::TokenForOtherCluster { .. }
+            | Rejection::CredentialEnded { .. } => Code::PermissionDenied,
+            // The agent retries.
+            Rejection::ClusterNotGone { .. } => Code::Unavailable,
             _ => Code::FailedPrecondition,
         };
         self.refuse(code, rejection.reason(), rejection.to_string())

@@ -3,6 +3,7 @@
 mod certificate_info;
 mod chain;
 mod key_kind;
+mod name_constraints;
 mod origin;
 mod problem;
 mod root;
@@ -12,6 +13,7 @@ pub use self::certificate_info::{CertificateInfo, CertificateKind, CertificateWa
 pub(crate) use self::chain::path_len;
 pub use self::chain::{CaChain, MAX_CA_CHAIN};
 pub use self::key_kind::{InvalidKeyKind, KeyKind};
+pub use self::name_constraints::NameConstraints;
 pub use self::origin::CaOrigin;
 pub use self::problem::{CaChainError, CaProblem};
 pub use self::root::RootCa;

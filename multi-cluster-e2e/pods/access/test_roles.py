@@ -38,7 +38,7 @@ class Person:
         result = self.run("login", "--context=kind-east", "--output=json")
         assert result.returncode == 0, result.stderr
 
-        # Only the nodes resolve the names of the nodes.
+        # `post` uses curl, which has no forwarded port, and only the nodes resolve the names of the nodes.
         servers = self.directory / "login/servers"
         servers.write_text(re.sub(r"\w+-control-plane", lambda name: container_address(name[0]), servers.read_text()))
         return str(json.loads(result.stdout)["role"])

@@ -106,6 +106,8 @@ struct Join {
     server_overrides: BTreeMap<String, String>,
     /// File with the join token.
     token_file: Option<PathBuf>,
+    /// File with the encrypted clusterset CA. The agent only reports whether it exists.
+    recovery_file: Option<PathBuf>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -169,6 +171,9 @@ struct Ca {
     upstream: Vec<String>,
     /// Lifetime of the certificates of gateways and workloads. Default: one day.
     leaf_seconds: Option<u64>,
+    /// Whether the agent reports a CA whose name constraints do not limit host names.
+    #[serde(default)]
+    expect_name_constraints: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -268,6 +273,7 @@ impl Raw {
             limits: super::Limits::new(environment),
             servers: servers?,
             token_file: self.join.token_file,
+            recovery_file: self.join.recovery_file,
             source: source?,
             local: local?,
             standalone_mesh: self.local.mesh,
@@ -284,6 +290,7 @@ impl Raw {
             families,
             vip_view: vip_view?,
             certificate_lifetime: values::certificate_lifetime(problems, self.ca.leaf_seconds),
+            expects_name_constraints: self.ca.expect_name_constraints,
             ca: values::ca_source(problems, self.ca),
             workloads,
             text: text.to_owned(),

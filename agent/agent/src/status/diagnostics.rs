@@ -34,6 +34,10 @@ impl StatusPage {
             ca_issuer: Some(self.ca_issuer()),
             export_notes: export_notes(&Arc::clone(&self.local.borrow()), &source.objects),
             local_names: self.local_names(),
+            lacks_recovery_secret: self
+                .recovery_file
+                .as_ref()
+                .is_some_and(|file| !file.exists()),
             ..Diagnostics::default()
         }
     }
@@ -102,15 +106,19 @@ impl StatusPage {
     fn ca_issuer(&self) -> CaIssuer {
         let signing_ca = Arc::clone(&self.trust.borrow().signing_ca);
         let ca = signing_ca.id().to_string();
+        let name_constraints = Some(signing_ca.chain().name_constraints().to_string());
+
         match signing_ca.chain().origin() {
             Some(origin) => CaIssuer {
                 ca,
                 issuer: origin.issuer,
                 root: origin.root,
                 root_key_id: origin.root_key_id,
+                name_constraints,
             },
             None => CaIssuer {
                 ca,
+                name_constraints,
                 ..CaIssuer::default()
             },
         }

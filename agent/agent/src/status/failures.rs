@@ -79,6 +79,10 @@ impl StatusPage {
             ),
             (FailureKind::LinkLossy, self.lossy_links()),
             (FailureKind::TermConflict, self.term_conflicts()),
+            (
+                FailureKind::NameConstraintsMissing,
+                Vec::from_iter(self.missing_name_constraints()),
+            ),
             (FailureKind::TrustIncomplete, self.incomplete_bundles()),
             (
                 FailureKind::JwksUnavailable,
@@ -124,6 +128,19 @@ impl StatusPage {
             .values()
             .filter(|it| it.federated || it.trust_domain == self.plan.trust_domain);
         bundles.flat_map(bundle_problems).collect()
+    }
+
+    fn missing_name_constraints(&self) -> Option<String> {
+        let signing_ca = Arc::clone(&self.trust.borrow().signing_ca);
+        if !self.expects_name_constraints
+            || signing_ca.chain().name_constraints().limits_host_names()
+        {
+            return None;
+        }
+
+        let cause = "its issuer has dropped the requested name constraints; use an issuer whose own CA \
+                     has them, or set agent.ca.nameConstraints=false";
+        Some(cause.to_owned())
     }
 
     fn term_conflicts(&self) -> Vec<String> {

@@ -28,10 +28,12 @@ impl From<wire::Diagnostics> for Diagnostics {
                 issuer: printable(&issuer.issuer),
                 root: printable(&issuer.root),
                 root_key_id: printable(&issuer.root_key_id),
+                name_constraints: issuer.name_constraints.as_deref().map(printable),
             }),
             denials: denials_from_wire(from.denials),
             export_notes: notes.filter_map(note_from_wire).collect(),
             local_names: local_names.filter_map(local_name_from_wire).collect(),
+            lacks_recovery_secret: from.lacks_recovery_secret,
             ..Self::default()
         };
 
@@ -67,11 +69,13 @@ impl From<&Diagnostics> for wire::Diagnostics {
             denials: denials_to_wire(&from.denials),
             export_notes: from.export_notes.iter().map(note_to_wire).collect(),
             local_names: from.local_names.iter().map(local_name_to_wire).collect(),
+            lacks_recovery_secret: from.lacks_recovery_secret,
             ca_issuer: from.ca_issuer.clone().map(|issuer| wire::CaIssuer {
                 ca: issuer.ca,
                 issuer: issuer.issuer,
                 root: issuer.root,
                 root_key_id: issuer.root_key_id,
+                name_constraints: issuer.name_constraints,
             }),
         }
     }

@@ -909,6 +909,9 @@ pub struct Diagnostics {
     /// The Services that should fail over under their own name.
     #[prost(message, repeated, tag = "7")]
     pub local_names: ::prost::alloc::vec::Vec<LocalName>,
+    /// The cluster has no encrypted copy of the clusterset CA. Always false without Kubernetes.
+    #[prost(bool, tag = "8")]
+    pub lacks_recovery_secret: bool,
 }
 /// Where the cluster.local name of a Service leads. Without the other fields, it has no endpoints.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -993,6 +996,9 @@ pub struct CaIssuer {
     /// In hex.
     #[prost(string, tag = "4")]
     pub root_key_id: ::prost::alloc::string::String,
+    /// The name constraints of the CA and its issuers, as text. Empty if it has none; absent from release 0.4 and earlier.
+    #[prost(string, optional, tag = "5")]
+    pub name_constraints: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CertificateDates {
@@ -2886,6 +2892,26 @@ pub struct StatusResponse {
     pub revoked: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "41")]
     pub slow_links: ::prost::alloc::vec::Vec<SlowLink>,
+    #[prost(message, optional, tag = "42")]
+    pub declaration: ::core::option::Option<DeclarationStatus>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeclarationStatus {
+    /// The generation of the applied declaration; zero if there is none.
+    #[prost(uint64, tag = "1")]
+    pub generation: u64,
+    /// Why the file of the responding server is not applied.
+    #[prost(string, optional, tag = "2")]
+    pub ignored: ::core::option::Option<::prost::alloc::string::String>,
+    /// How declared clusters differ from their entries.
+    #[prost(btree_map = "string, string", tag = "3")]
+    pub differences: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The clusters with a valid declared credential that have not joined.
+    #[prost(string, repeated, tag = "4")]
+    pub awaited_clusters: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ServerIntermediate {

@@ -11,7 +11,7 @@ const HEAD: &str = "{about-with-newline}\n{usage-heading} {usage}\n\n";
 
 #[rustfmt::skip]
 const GROUPS: [(&str, &[&str]); 6] = [
-    ("Install and maintain", &["install", "join", "upgrade", "uninstall", "token", "members", "snapshot", "recover"]),
+    ("Install and maintain", &["install", "join", "upgrade", "uninstall", "gitops", "token", "members", "snapshot", "recover"]),
     ("Observe", &["status", "clusters", "services", "traffic", "latency", "top", "transfers", "dashboard", "audit"]),
     ("Troubleshoot", &["check", "incidents", "explain", "analyze", "proxy", "authz", "gather"]),
     ("Move traffic", &["drain", "undrain", "drains", "promote", "failover", "dns"]),

@@ -15,6 +15,9 @@ Examples:
   # On a machine without the directory of `install`
   isthmus recover --context west --agents south,north --recovery-key-file recovery-key
 
+  # Test today whether a recovery in west would work
+  isthmus recover --context west --dry-run --force
+
   # Without Kubernetes: write a backup for `isthmus snapshot restore`
   isthmus recover --agents 127.0.0.1:15014 --save recovered.backup";
 
@@ -52,6 +55,10 @@ pub struct RecoverArgs {
     /// load balancer, or of a node.
     #[arg(long, value_name = "HOST")]
     pub server_address: Option<String>,
+    /// Say which values to commit, and change no Helm release. Use it with Terraform. Default: if the
+    /// agent has no Helm release, or Flux manages it.
+    #[arg(long, conflicts_with = "save")]
+    pub gitops: bool,
     /// Continue although a cluster still reaches servers with a quorum.
     #[arg(long)]
     pub force: bool,

@@ -13,6 +13,9 @@ use super::{ForwardedPort, ToolError, command, execute, forward_with, run};
 use crate::failure::{Failure, Kind};
 use crate::kubernetes::{List, decode_all, decode_object, kind_of};
 
+/// The owner of the fields that the CLI applies.
+pub(crate) const FIELD_MANAGER: &str = "isthmus-cli";
+
 /// A cluster with its system namespace.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Cluster {
@@ -142,7 +145,8 @@ impl Cluster {
             "apply",
             "--server-side",
             "--force-conflicts",
-            "--field-manager=isthmus-cli",
+            "--field-manager",
+            FIELD_MANAGER,
             "--validate=false",
             "-f",
             "-",

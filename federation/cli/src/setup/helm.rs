@@ -1,6 +1,7 @@
 //! Runs Helm 3 or 4 with the chart that this binary contains.
 
 use std::fs;
+use std::path::Path;
 
 use include_dir::{Dir, include_dir};
 use serde::Deserialize;
@@ -40,6 +41,20 @@ pub(crate) struct Release {
     pub(crate) values: Value,
     /// The revision of an operation that did not end.
     pending: Option<u64>,
+    /// Whether a tool applies it from Git. `values` then has only what its objects show.
+    pub(crate) is_synced: bool,
+}
+
+impl Release {
+    pub(super) fn synced(name: &str, version: Option<String>, values: Value) -> Self {
+        Self {
+            name: name.to_owned(),
+            version,
+            values,
+            pending: None,
+            is_synced: true,
+        }
+    }
 }
 
 /// The output of `helm get metadata`.
@@ -96,6 +111,18 @@ pub(crate) fn crd_names() -> Vec<String> {
     stems
         .map(|(group, plural)| format!("{plural}.{group}"))
         .collect()
+}
+
+/// Writes the chart without its tests.
+pub(crate) fn extract_chart(directory: &Path) -> Result<(), Failure> {
+    let extract = || {
+        fs::create_dir_all(directory)?;
+        CHART.extract(directory)?;
+        fs::remove_dir_all(directory.join("ci"))?;
+        fs::remove_file(directory.join("test.sh"))?;
+        fs::remove_file(directory.join("schemas.py"))
+    };
+    extract().map_err(Failure::from_io)
 }
 
 impl Helm {
@@ -210,6 +237,7 @@ impl Helm {
                 .status
                 .starts_with("pending")
                 .then_some(metadata.revision),
+            is_synced: false,
         })
     }
 
@@ -286,6 +314,21 @@ impl Helm {
         release: &Release,
         values: &Value,
     ) -> Result<String, Failure> {
+        // Helm would reject the existing objects, because no release owns them.
+        if release.is_synced {
+            let chart = self.directory.path().to_string_lossy();
+            let template = [
+                "template",
+                &release.name,
+                &chart,
+                "--no-hooks",
+                "--kube-version=1.30.0",
+                "--values=-",
+            ];
+            let manifests = run(in_cluster(cluster), &template, &values.to_string()).await?;
+            return Ok(without_secrets(&manifests));
+        }
+
         if release.pending.is_some() {
             note(format_args!(
                 "warning: an operation on the release {} was interrupted, so it gets no dry run",
@@ -408,6 +451,12 @@ mod tests {
             30_400
         );
         assert!(crd_names().contains(&"serviceexports.multicluster.x-k8s.io".to_owned()));
+    }
+
+    #[test]
+    fn version_of_flux_is_that_of_the_chart() {
+        assert_eq!(without_build_metadata("0.4.0+69e45f08"), "0.4.0");
+        assert_eq!(without_build_metadata("0.5.0-rc.1"), "0.5.0-rc.1");
     }
 
     #[test]

@@ -14,8 +14,8 @@ use crate::home::Home;
 use crate::kubectl::Cluster;
 use crate::verbs::ca::{self, OutputDir};
 
-const SECRET: &str = "isthmus-recovery";
-const SECRET_FILE: &str = "ca";
+pub(crate) const SECRET: &str = "isthmus-recovery";
+pub(crate) const SECRET_FILE: &str = "ca";
 const KEY_FILE: &str = "recovery-key";
 
 /// The CA that signs the certificates of servers, agents and operators.
@@ -42,29 +42,45 @@ impl ClustersetCa {
 
     /// Decrypts the copy in `cluster`.
     pub(crate) async fn in_cluster(cluster: &Cluster, key_file: &Path) -> Result<Self, Failure> {
-        let unusable = |cause: String| {
-            Failure::new(Kind::Usage, cause)
-                .hint("use --recovery-key-file or --home with what `isthmus install` has saved")
-        };
-        let key = read_key(key_file).map_err(|failure| unusable(failure.cause().to_owned()))?;
-
         let sealed = cluster.secret_file(SECRET, SECRET_FILE).await?;
-        let sealed = sealed
-            .ok_or_else(|| unusable(format!("{} has no Secret {SECRET}", cluster.context)))?;
-        let plaintext = key
-            .open(&sealed)
+        let ca = match sealed {
+            Some(sealed) => Self::unseal(&sealed, key_file),
+            None => Err(Failure::new(
+                Kind::Usage,
+                format!("{} has no Secret {SECRET}", cluster.context),
+            )),
+        };
+
+        ca.map_err(|failure| {
+            failure.hint("use --recovery-key-file, or --home with the directory that contains ca/")
+        })
+    }
+
+    pub(crate) fn unseal(sealed: &str, key_file: &Path) -> Result<Self, Failure> {
+        let plaintext = read_key(key_file)?
+            .open(sealed)
             .and_then(|bytes| serde_json::from_slice::<Plaintext>(&bytes).ok());
         let plaintext = plaintext.ok_or_else(|| {
-            unusable(format!(
-                "the recovery key does not decrypt the Secret {SECRET} in {}",
-                cluster.context
-            ))
+            let cause = format!("the recovery key does not decrypt the Secret {SECRET}");
+            Failure::new(Kind::Usage, cause)
         })?;
 
         Ok(Self {
             certificate: plaintext.certificate.into(),
             key: plaintext.key.into(),
         })
+    }
+
+    /// The content of the Secret.
+    pub(crate) fn seal(&self, key_file: &Path) -> Result<String, Failure> {
+        let plaintext = Plaintext {
+            certificate: self.certificate.to_string(),
+            key: self.key.to_string(),
+        };
+        let plaintext = Zeroizing::new(json!(plaintext).to_string());
+
+        let sealed = read_key(key_file)?.seal(plaintext.as_bytes());
+        sealed.ok_or_else(|| Failure::new(Kind::Refused, "cannot encrypt the CA"))
     }
 }
 
@@ -117,15 +133,7 @@ pub(crate) async fn store(home: &Home, cluster: &Cluster) -> Result<bool, Failur
         return Ok(false);
     }
 
-    let plaintext = Zeroizing::new(
-        json!(Plaintext {
-            certificate: ca.certificate.to_string(),
-            key: ca.key.to_string()
-        })
-        .to_string(),
-    );
-    let sealed = read_key(&key_file(home))?.seal(plaintext.as_bytes());
-    let sealed = sealed.ok_or_else(|| Failure::new(Kind::Refused, "cannot encrypt the CA"))?;
+    let sealed = ca.seal(&key_file(home))?;
     cluster
         .apply_secret(SECRET, json!({SECRET_FILE: sealed}))
         .await?;

@@ -42,6 +42,13 @@ pub(crate) struct Server<'a> {
     pub(crate) group: &'a [Member],
 }
 
+impl Member {
+    /// Whether its load balancer has no address yet.
+    pub(crate) fn is_pending(&self) -> bool {
+        self.api.starts_with(PENDING)
+    }
+}
+
 pub(crate) async fn members(client: &Client) -> Result<Vec<Member>, Failure> {
     let members = client.call(client.admin.members()).await?.into_iter();
     Ok(members
@@ -60,7 +67,7 @@ pub(crate) fn own_member(values: &Value) -> Result<Option<Member>, Failure> {
         .members
         .into_iter()
         .find(|member| member.id == server.id);
-    Ok(own.filter(|own| !own.api.starts_with(PENDING)))
+    Ok(own.filter(|own| !own.is_pending()))
 }
 
 fn has_balancer(values: &Values) -> bool {
@@ -115,7 +122,7 @@ impl Server<'_> {
 
     /// The addresses, as far as they are known before the Service exists. Those of a member cannot
     /// change.
-    fn member(&self, id: u64, balancer: Option<&str>) -> Member {
+    pub(crate) fn member(&self, id: u64, balancer: Option<&str>) -> Member {
         let TargetCluster {
             arguments, facts, ..
         } = self.target;
@@ -152,7 +159,7 @@ impl Server<'_> {
             })
     }
 
-    fn values(&self, own: &Member) -> Value {
+    pub(crate) fn values(&self, own: &Member) -> Value {
         let values = self.target.server_values(self.clusterset);
         if self.installed().as_ref() == Some(own) {
             return values;
@@ -165,7 +172,7 @@ impl Server<'_> {
             .chain([own])
             .collect();
 
-        let replicas = u8::from(!own.api.starts_with(PENDING));
+        let replicas = u8::from(!own.is_pending());
         merged([
             &values,
             &json!({"server": {"id": own.id, "members": members, "join": !self.group.is_empty(), "replicas": replicas}}),
@@ -215,16 +222,12 @@ impl Server<'_> {
             ..
         } = self.target;
 
-        let save = |saved: &mut Clusterset, own: Member| {
-            saved.clusters.entry(name.clone()).or_default().server = Some(own)
-        };
-
         let reserve = |saved: &mut Clusterset| {
             let own = self.installed().unwrap_or_else(|| Member {
                 id: self.id(saved),
                 ..Member::default()
             });
-            save(saved, own.clone());
+            saved.clusters.entry(name.clone()).or_default().server = Some(own.clone());
             own.id
         };
 
@@ -237,13 +240,19 @@ impl Server<'_> {
         helm.apply(cluster, &self.target.server, &self.values(&own))
             .await?;
 
-        if own.api.starts_with(PENDING) {
+        if own.is_pending() {
             progress.step("waiting for the address of its load balancer");
             own = self.member(own.id, Some(&self.wait_for_balancer().await?));
             let (_, release) = super::target::releases(helm, cluster).await?;
             helm.apply(cluster, &release, &self.values(&own)).await?;
         }
 
+        self.save(&own).await?;
+        Ok(own)
+    }
+
+    /// Saves the installed server in `--home`.
+    pub(crate) async fn save(&self, own: &Member) -> Result<(), Failure> {
         let host = own
             .api
             .rsplit_once(':')
@@ -259,13 +268,15 @@ impl Server<'_> {
             ));
         }
 
-        home.update(|saved| save(saved, own.clone())).await?;
-
-        Ok(own)
+        let TargetCluster { home, name, .. } = self.target;
+        home.update(|saved| {
+            saved.clusters.entry(name.clone()).or_default().server = Some(own.clone());
+        })
+        .await
     }
 
     /// An existing Secret stays, because an operator may have rotated the CA.
-    async fn store_ca(&self) -> Result<(), Failure> {
+    pub(crate) async fn store_ca(&self) -> Result<(), Failure> {
         let TargetCluster { cluster, home, .. } = self.target;
         let ServerCa {
             secret, issuer_ref, ..
@@ -298,7 +309,7 @@ impl Server<'_> {
     }
 
     /// ServiceLB of k3s lists the addresses of the nodes, one by one as its pods start.
-    async fn wait_for_balancer(&self) -> Result<String, Failure> {
+    pub(crate) async fn wait_for_balancer(&self) -> Result<String, Failure> {
         let TargetCluster {
             facts, progress, ..
         } = self.target;
@@ -314,7 +325,7 @@ impl Server<'_> {
         Ok(host)
     }
 
-    async fn balancer(&self) -> Result<String, Failure> {
+    pub(crate) async fn balancer(&self) -> Result<String, Failure> {
         let services: Vec<Service> = self.target.cluster.list(&["service", SERVER]).await?;
         if services
             .iter()

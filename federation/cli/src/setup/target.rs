@@ -73,6 +73,15 @@ pub(crate) struct TargetCluster<'a> {
     release_values: ReleaseValues,
 }
 
+/// What `recover` has found out before it reads the cluster.
+#[derive(Debug, Default)]
+pub(crate) struct Known {
+    /// Values that take precedence over those which clusters inherit.
+    pub(crate) inherited: Value,
+    /// The releases of the agent and of the server.
+    pub(crate) releases: Option<(Release, Release)>,
+}
+
 /// The releases of the agent and of the server.
 pub(crate) async fn releases(
     helm: &Helm,
@@ -118,16 +127,16 @@ impl<'a> TargetCluster<'a> {
         adds_server: bool,
         flags: &Value,
     ) -> Result<Self, Failure> {
-        Self::read_with(home, arguments, adds_server, flags, &Value::Null).await
+        Self::read_with(home, arguments, adds_server, flags, Known::default()).await
     }
 
-    /// The same with values that take precedence over those which clusters inherit.
+    /// The same for `recover`.
     pub(crate) async fn read_with(
         home: Home,
         arguments: &'a NewClusterArgs,
         adds_server: bool,
         flags: &Value,
-        inherited: &Value,
+        known: Known,
     ) -> Result<Self, Failure> {
         let progress = Progress::new(arguments.chart.timeout);
         let saved = home.load()?;
@@ -144,10 +153,20 @@ impl<'a> TargetCluster<'a> {
             check_access(&cluster, &arguments.chart.skipped)
         )?;
 
+        let Known {
+            inherited,
+            releases: known_releases,
+        } = known;
+        let read_releases = async {
+            match known_releases {
+                Some(releases) => Ok(releases),
+                None => releases(&helm, &cluster).await,
+            }
+        };
         let (given, facts, (agent, server)) = tokio::try_join!(
             helm.given_values(&arguments.chart),
             Facts::read(&cluster, &version),
-            releases(&helm, &cluster)
+            read_releases
         )?;
 
         let given_json = merged([&given, &relay_values(arguments), flags]);
@@ -169,7 +188,7 @@ impl<'a> TargetCluster<'a> {
         let layers = Layers {
             facts: &facts,
             platform: &platform,
-            inherited: &merged([&saved.values, inherited]),
+            inherited: &merged([&saved.values, &inherited]),
             agent: &agent,
             server: &server,
             given: &given_json,

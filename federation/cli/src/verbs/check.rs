@@ -1,5 +1,7 @@
 //! `check`: fails while the clusterset has problems, for pipelines and probes.
 
+mod recovery;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,6 +11,7 @@ use federation_model::{Endpoint, Export, FederationView, ServiceId, UserRole};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
+pub use self::recovery::{RecoveryRisk, verify_secrets};
 use super::connectivity::{self, Experiment, Outcome, Path, Results};
 use super::drains::{self, DrainNote};
 use super::risks::{self, Risk};
@@ -47,12 +50,16 @@ pub struct Check {
     /// because labs have only one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub too_few_servers: Option<usize>,
-    /// Clusters that have a join token or have redeemed one, and that no agent has registered.
+    /// Clusters that are declared, have a join token or have redeemed one, and that no agent has
+    /// registered.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub not_joined: BTreeSet<String>,
     /// What the loss of a region would do. No problems, because nothing has failed yet.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub risks: Vec<Risk>,
+    /// Why `isthmus recover` would fail. No problems, because the servers run.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub recovery_risks: Vec<RecoveryRisk>,
     /// The drains of clusters, services and zones. No problems, because an operator began them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drains: Vec<DrainNote>,
@@ -75,11 +82,18 @@ pub async fn check(client: &Client, options: Options) -> Result<Check, Failure> 
             .iter()
             .all(|finding| finding.severity != Severity::Critical)
     {
+        let (catalog, status) =
+            tokio::try_join!(client.catalog(None), client.call(client.admin.status()))?;
+        // Servers with intermediate CAs need the offline key or cert-manager instead.
+        if status.intermediates.is_empty() {
+            check.recovery_risks = recovery::without_secret(&catalog);
+        }
+
         let CatalogView {
             view,
             unregistered_clusters,
             ..
-        } = client.catalog(None).await?;
+        } = catalog;
         check.unreachable_headless = unreachable_headless(&view);
         check.risks = risks::of_each_region(&view, &risks::locate_servers(client, &view).await?);
 
@@ -96,6 +110,8 @@ pub async fn check(client: &Client, options: Options) -> Result<Check, Failure> 
             .filter(|it| !has_joined(it))
             .collect();
         check.not_joined.extend(unregistered_clusters);
+        let declaration = status.declaration.unwrap_or_default();
+        check.not_joined.extend(declaration.awaited_clusters);
     }
 
     Ok(check)
@@ -236,13 +252,14 @@ impl Report for Check {
 
         for cluster in &self.not_joined {
             text.push_str(&format!(
-                "Note: {cluster} has a join token, but has not joined\n    next: read the log of its agent, or run `isthmus-agent check` there\n"
+                "Note: {cluster} has a join token or a declared credential, but has not joined\n    next: read the log of its agent, or run `isthmus-agent check` there\n"
             ));
         }
 
         text.push_str(&drains::describe_notes(&self.drains));
         text.extend(self.too_few_servers.map(too_few_servers));
         text.extend(self.risks.iter().map(Risk::to_text));
+        text.extend(self.recovery_risks.iter().map(RecoveryRisk::to_text));
         for service in &self.unreachable_headless {
             text.push_str(&format!(
                 "Note: clusters in other networks cannot reach the pods of the headless service {service}\n    next: list its ports in the Service, \

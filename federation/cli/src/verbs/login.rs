@@ -1,6 +1,7 @@
 //! `login` and `logout`. A login is a CertificateSigningRequest, which the agent of the cluster
 //! answers. The private key stays on this machine.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -10,16 +11,21 @@ use federation_model::ids::format_unix_seconds;
 use federation_model::user::{LOGIN_SIGNER, ROLE_ANNOTATION, SERVERS_CONDITION, ServerAccess};
 use federation_trust::pem::read_certificates;
 use federation_trust::{Identity, PrivateKey};
+use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use crate::arguments::{ConnectionArgs, LoginArgs};
+use crate::client::accepts_connections;
 use crate::failure::{Failure, Kind};
 use crate::home::Home;
 use crate::kubectl::{Cluster, ToolError};
-use crate::output::Report;
+use crate::output::{Report, note};
 use crate::saved_login::{SavedLogin, user_of};
+use crate::setup::server::own_member;
+use crate::setup::synced;
+use crate::survivors::AgentSource;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const INTERVAL: Duration = Duration::from_millis(200);
@@ -88,7 +94,13 @@ pub(super) async fn login(
         );
         return Err(Failure::new(Kind::Usage, cause).hint("select another directory with --home"));
     }
-    SavedLogin::save(&home, &identity, &access)?;
+
+    // `install` has saved the clusters of its servers.
+    let mut tunnels = BTreeMap::new();
+    if saved.servers().is_empty() {
+        tunnels = find_tunnels(connection, cluster, &access.servers).await;
+    }
+    SavedLogin::save(&home, &identity, &access, &tunnels)?;
 
     Ok(LoggedIn {
         clusterset,
@@ -99,6 +111,43 @@ pub(super) async fn login(
         id: identity.id().to_string(),
         expires: format_unix_seconds(identity.lifetime().not_after),
     })
+}
+
+/// Finds the clusters of the servers that this machine cannot reach, as in a kind lab. Later commands
+/// reach them through a forwarded port. The candidates are `own` and the contexts of `--agents`.
+async fn find_tunnels(
+    connection: &ConnectionArgs,
+    own: Cluster,
+    servers: &[String],
+) -> BTreeMap<String, Cluster> {
+    let is_reachable = join_all(servers.iter().map(|it| accepts_connections(it))).await;
+    let mut tunnels = BTreeMap::new();
+    if is_reachable.iter().all(|it| *it) {
+        return tunnels;
+    }
+
+    let mut candidates = vec![own];
+    for source in AgentSource::all(connection, None).await.unwrap_or_default() {
+        if let AgentSource::Cluster(cluster) = source {
+            candidates.push(cluster);
+        }
+    }
+
+    for cluster in candidates {
+        let values = synced::server_values(&cluster).await.unwrap_or_default();
+        if let Ok(Some(server)) = own_member(&values) {
+            tunnels.insert(server.api, cluster);
+        }
+    }
+
+    if !is_reachable.contains(&true) && !servers.iter().any(|it| tunnels.contains_key(it)) {
+        note(format_args!(
+            "warning: this machine reaches no server at {}; name other addresses with --servers, \
+             or log in through a cluster that runs a server",
+            servers.join(", ")
+        ));
+    }
+    tunnels
 }
 
 pub(super) fn logout(connection: &ConnectionArgs) -> Result<LoggedOut, Failure> {

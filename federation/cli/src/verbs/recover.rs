@@ -1,8 +1,10 @@
 //! `recover`: replaces lost federation servers with a new one.
 //!
-//! Reading order: this file → `credentials` → `rebuild` (the catalog) → `new_server` → `agents`.
+//! Reading order: this file → `credentials` → `rebuild` (the catalog) → `new_server` →
+//! `commit` (only with Git) → `agents`.
 
 mod agents;
+mod commit;
 mod credentials;
 mod new_server;
 mod rebuild;
@@ -12,6 +14,7 @@ use std::path::PathBuf;
 use federation_model::{Backup, ClusterId};
 use serde::Serialize;
 
+use self::commit::Commit;
 use self::credentials::Credentials;
 use self::new_server::NewServer;
 use super::snapshot;
@@ -38,6 +41,9 @@ struct Recovered {
     server: Option<String>,
     /// The file of `--save`.
     file: Option<PathBuf>,
+    /// With `--dry-run`, if a tool applies the chart from Git.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    commit: Option<Commit>,
 }
 
 pub(super) async fn run(
@@ -74,7 +80,7 @@ pub(super) async fn run(
         }
 
         if arguments.chart.dry_run {
-            server.verify(&credentials).await?;
+            recovered.commit = server.verify(&credentials).await?;
         } else {
             recovered.server = Some(
                 server
@@ -183,6 +189,7 @@ impl Recovered {
             drains: backup.state.all_drains().count(),
             server: None,
             file: None,
+            commit: None,
         }
     }
 }
@@ -212,6 +219,9 @@ impl Report for Recovered {
             text += &format!(
                 "{cluster} has not answered. It rejoins by itself; if it is gone for good: isthmus clusters remove {cluster}\n"
             );
+        }
+        if let Some(commit) = &self.commit {
+            text += &commit.to_text();
         }
 
         text

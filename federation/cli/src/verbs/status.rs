@@ -5,8 +5,8 @@ use std::time::SystemTime;
 
 use federation_api::federation::{DisconnectedAgent, StatusResponse};
 use federation_health::{
-    ExpiredCluster, FederationHealth, Finding, HistoryHealth, RefusedAgent, ServerAnswer,
-    ServerHealth, TimeHealth,
+    DeclarationHealth, ExpiredCluster, FederationHealth, Finding, HistoryHealth, RefusedAgent,
+    ServerAnswer, ServerHealth, TimeHealth,
 };
 use federation_model::UnixMillis;
 use futures::future::join_all;
@@ -50,6 +50,9 @@ pub struct Status {
     /// The drains of clusters, services and zones. They are no problems, but are easily forgotten.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drains: Vec<DrainNote>,
+    /// The generation of the applied declaration of members.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub declared_generation: Option<u64>,
 }
 
 /// One federation server.
@@ -111,6 +114,9 @@ pub struct ServerStats {
     /// The same for clocks and rotations.
     #[serde(skip)]
     pub time: Box<TimeHealth>,
+    /// Why the server ignores its declaration of members. It becomes a problem.
+    #[serde(skip)]
+    pub ignored_declaration: Option<String>,
 }
 
 /// Reads the status from one server, and then each server's own.
@@ -169,6 +175,8 @@ impl Status {
             ServerState::Unreachable(_) => None,
         });
 
+        let generation = first.declaration.as_ref().map(|it| it.generation);
+
         Self {
             problems: problems(&first, &servers),
             server: first.server_id,
@@ -184,6 +192,7 @@ impl Status {
             clusterset: first.clusterset,
             servers,
             drains: Vec::new(),
+            declared_generation: generation.filter(|generation| *generation > 0),
         }
     }
 }
@@ -240,6 +249,7 @@ fn problems(first: &StatusResponse, servers: &[ServerRow]) -> Vec<Finding> {
     let health = FederationHealth {
         history,
         time,
+        declaration: declaration_health(first, servers),
         has_leader: first.leader_id.is_some(),
         quorum_millis: first.quorum_millis,
         servers: servers.iter().map(server).collect(),
@@ -282,6 +292,22 @@ fn problems(first: &StatusResponse, servers: &[ServerRow]) -> Vec<Finding> {
     health.problems().into_iter().map(Finding::from).collect()
 }
 
+fn declaration_health(first: &StatusResponse, servers: &[ServerRow]) -> DeclarationHealth {
+    let mut health = DeclarationHealth::default();
+    if let Some(declaration) = &first.declaration {
+        health.differences.extend(declaration.differences.clone());
+    }
+
+    for server in servers {
+        if let ServerState::Up(stats) = &server.state
+            && let Some(cause) = &stats.ignored_declaration
+        {
+            health.ignored.insert(server.id, cause.clone());
+        }
+    }
+    health
+}
+
 /// The problems with the command for the next step, one paragraph each.
 pub(super) fn describe(problems: &[Finding]) -> String {
     let line = |finding: &Finding| {
@@ -322,6 +348,7 @@ impl From<StatusResponse> for ServerStats {
 
         Self {
             history: history.into(),
+            ignored_declaration: status.declaration.and_then(|it| it.ignored),
             time: Box::new(status.time.unwrap_or_default().into()),
             version: status.version,
             revision: status.revision,
@@ -360,7 +387,7 @@ impl Report for Status {
 
         text.push_str(&format!(
             "Clusterset:  {}\nLeader:      {leader} (term {})\nRevision:    {}\nClusters:    {} ({} connected)\n\
-             Exports:     {}\nWatchers:    {}\n\n",
+             Exports:     {}\nWatchers:    {}\n",
             self.clusterset,
             self.term,
             self.revision,
@@ -369,6 +396,10 @@ impl Report for Status {
             self.exports,
             self.watchers,
         ));
+        if let Some(generation) = self.declared_generation {
+            text.push_str(&format!("Declared:    generation {generation}\n"));
+        }
+        text.push('\n');
 
         let headings = [
             "SERVER", "ROLE", "API", "VERSION", "REVISION", "DISK", "UPTIME", "WATCHERS",

@@ -11,6 +11,7 @@ mod drains;
 mod explain_gateway;
 mod explain_pod;
 mod fake_cluster;
+mod gitops;
 mod global_dns;
 mod history;
 mod migrate;

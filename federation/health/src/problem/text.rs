@@ -21,7 +21,9 @@ impl Problem {
             | Self::DiskFull { .. }
             | Self::MixedVersions { .. } => "isthmus members".to_owned(),
             Self::DataLost { .. } => "isthmus recover --context CONTEXT".to_owned(),
-            Self::RolledBack { .. } => "isthmus audit".to_owned(),
+            Self::RolledBack { .. }
+            | Self::DeclarationIgnored { .. }
+            | Self::DeclarationDiffers { .. } => "isthmus audit".to_owned(),
             Self::LinkSlow(_)
             | Self::Local(LocalFailure {
                 kind: FailureKind::LinkLossy,
@@ -74,7 +76,7 @@ impl Problem {
             | Self::CertificateExpiring { .. }
             | Self::RotationStalled(_)
             | Self::Local(LocalFailure {
-                kind: FailureKind::TrustIncomplete,
+                kind: FailureKind::TrustIncomplete | FailureKind::NameConstraintsMissing,
                 ..
             }) => "isthmus trust status".to_owned(),
             Self::Local(_) | Self::AgentOutdated { .. } => {
@@ -117,6 +119,15 @@ impl fmt::Display for Problem {
                 "a restore has ended the drain of {cluster} (scope {scope}), which now gets traffic; \
                  repeat the drain, or confirm its end with isthmus undrain"
             ),
+            Self::DeclarationIgnored { server, cause } => {
+                write!(
+                    f,
+                    "server {server} ignores its declaration of members: {cause}"
+                )
+            }
+            Self::DeclarationDiffers { cluster, cause } => {
+                write!(f, "{cluster} differs from its declaration: {cause}")
+            }
             Self::AgentOutdated { cluster, millis } => write!(
                 f,
                 "the agent of {cluster} has applied no recent revision for {}: changes do not reach {cluster}",

@@ -73,6 +73,7 @@ impl Record {
             | Change::GatewayDrainRequested { .. }
             | Change::ClusterRemoved { .. }
             | Change::ClusterGranted { .. }
+            | Change::MembersDeclared { .. }
             | Change::IntermediateLoaded { .. }
             | Change::ServerOperation(_) => Category::Operator,
         }

@@ -77,6 +77,7 @@ impl State {
                     .map(|(old, new)| Values { old, new });
                 self.record(at, record, values, changed.get(first..).unwrap_or_default());
                 self.record_decision(command);
+                self.end_credential_after(command);
             }
 
             if changed.len() > first {
@@ -235,6 +236,9 @@ impl State {
                     .replaces_owner = true;
                 Ok(())
             }
+            Command::JoinCluster(join) if self.is_declared_join(join) => {
+                self.join_declared(join, changed)
+            }
             Command::JoinCluster(join) => self.join_cluster(join, changed),
             Command::AdoptCluster { cluster, owner } => {
                 self.adopt_cluster(cluster, *owner, changed)
@@ -371,6 +375,11 @@ impl State {
                 intermediate,
             } => {
                 self.intermediates.insert(*server, intermediate.clone());
+                Ok(())
+            }
+            Command::Declare(declaration) => self.declare(declaration, changed, previous_exports),
+            Command::MergeDeclared(saved) => {
+                self.merge_declared(saved, changed, previous_exports);
                 Ok(())
             }
             Command::RecordOperation { .. } | Command::RecordAccess { .. } => Ok(()),

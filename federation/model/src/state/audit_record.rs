@@ -60,6 +60,8 @@ impl PendingRecord {
             | Command::StepClock { .. }
             | Command::MergeSavedState { .. }
             | Command::ConfirmPublished { .. } => Self::None,
+            // These write their own records, one for each change.
+            Command::Declare(_) | Command::MergeDeclared(_) => Self::None,
             Command::RemoveExport {
                 cluster, service, ..
             } => Self::IfChanged(
@@ -110,9 +112,14 @@ impl PendingRecord {
                 Self::IfChanged(agent(cluster), Change::OwnerRecorded)
             }
             Command::JoinCluster(join)
-                if state.classify_join(join) == Ok(JoinKind::Replacement) =>
+                if state.classify_join(join, state.now) == Ok(JoinKind::Replacement) =>
             {
                 Self::IfAccepted(agent(&join.cluster), Change::OwnerReplaced)
+            }
+            Command::JoinCluster(join)
+                if state.classify_declared_join(join, state.now) == Ok(JoinKind::First) =>
+            {
+                Self::IfAccepted(agent(&join.cluster), Change::TokenRedeemed)
             }
             Command::JoinCluster(Join { hash, cluster, .. })
             | Command::RedeemToken { hash, cluster, .. } => match state.tokens.get(hash) {

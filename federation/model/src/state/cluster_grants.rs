@@ -74,22 +74,26 @@ impl State {
         let patterns = grant.namespaces.as_ref().map_or(0, |it| it.len());
         check_limits(&[("namespaces of a grant", patterns, MAX_PATTERNS)])?;
 
-        let owner = self.owners.get(cluster).copied();
-        if grant.logins.is_some() && owner.is_none() {
+        if grant.logins.is_some() && !self.owners.contains_key(cluster) {
             return Err(Rejection::UnknownCluster {
                 cluster: cluster.clone(),
             });
         }
 
-        let decision = Decision::ClusterGrant {
-            cluster: cluster.clone(),
-            grant,
-            owner,
-        };
-        Arc::make_mut(&mut self.decisions).record(decision, self.now);
+        self.record_grant(cluster, grant);
         self.enforce_grant(cluster, changed, previous_exports);
 
         Ok(())
+    }
+
+    /// Records the grant for the present owner of `cluster`.
+    pub(super) fn record_grant(&mut self, cluster: &ClusterId, grant: ClusterGrant) {
+        let decision = Decision::ClusterGrant {
+            cluster: cluster.clone(),
+            grant,
+            owner: self.owners.get(cluster).copied(),
+        };
+        Arc::make_mut(&mut self.decisions).record(decision, self.now);
     }
 
     /// Applies the recorded grant to the cluster, and removes the exports that it does not allow.

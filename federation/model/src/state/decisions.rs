@@ -41,6 +41,7 @@ impl State {
             vip_ranges: self.vip_ranges,
             has_new_defaults: self.has_new_defaults,
             decisions: Arc::clone(&self.decisions),
+            declared: Arc::clone(&self.declared),
         })
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::{Outcome, State};
 use crate::cluster::Lease;
-use crate::ids::ClusterId;
+use crate::ids::{ClusterId, UnixMillis};
 use crate::item::ItemKey;
 use crate::owner::Owner;
 use crate::rejection::Rejection;
@@ -38,8 +38,8 @@ impl State {
     }
 
     /// Rejects a join with an invalid token, or for a cluster that has another owner.
-    pub fn check_join(&self, join: &Join) -> Outcome {
-        self.classify_join(join).map(drop)
+    pub fn check_join(&self, join: &Join, now: UnixMillis) -> Outcome {
+        self.classify_join(join, now).map(drop)
     }
 
     /// The owner to name in the certificate for an accepted join. It is never the owner of a later
@@ -52,7 +52,15 @@ impl State {
         }
     }
 
-    pub(super) fn classify_join(&self, join: &Join) -> Result<JoinKind, Rejection> {
+    pub(super) fn classify_join(
+        &self,
+        join: &Join,
+        now: UnixMillis,
+    ) -> Result<JoinKind, Rejection> {
+        if self.is_declared_join(join) {
+            return self.classify_declared_join(join, now);
+        }
+
         let token = self.valid_token(&join.hash, &join.cluster, join.key)?;
         let is_repeated = token.used_by.is_some();
         let is_owner = match self.owners.get(&join.cluster) {
@@ -100,11 +108,13 @@ impl State {
     }
 
     pub(super) fn join_cluster(&mut self, join: &Join, changed: &mut Vec<ItemKey>) -> Outcome {
-        let kind = self.classify_join(join)?;
+        let kind = self.classify_join(join, self.now)?;
         self.redeem_token(&join.hash, &join.cluster, join.key, changed)?;
 
         if kind == JoinKind::Replacement {
             self.evict_agent(&join.cluster, changed);
+            // The replaced agent could otherwise return with it.
+            self.end_credential(&join.cluster);
         }
         if kind != JoinKind::Reconnect {
             self.set_owner(
@@ -135,6 +145,13 @@ impl State {
         {
             self.set_assigned_domain(cluster, domain);
         }
+
+        self.admit(cluster, changed);
+        Ok(())
+    }
+
+    /// Lets a cluster in, also after its removal.
+    pub(super) fn admit(&mut self, cluster: &ClusterId, changed: &mut Vec<ItemKey>) {
         if self.supports_recovery() {
             self.history.admitted.insert(cluster.clone());
         }
@@ -145,7 +162,6 @@ impl State {
             // certificates.
             changed.push(ItemKey::Cluster(cluster.clone()));
         }
-        Ok(())
     }
 
     pub(super) fn adopt_cluster(

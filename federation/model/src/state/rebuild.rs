@@ -61,6 +61,7 @@ impl State {
         let changed = &mut Vec::new();
         for copy in copies {
             state.merge_decisions(&copy.decisions, LaterDrains::All, changed, &mut Vec::new());
+            state.merge_declared(&copy.declared, changed, &mut Vec::new());
         }
         for ((cluster, scope), drain) in overrides {
             state.insert_drain(&cluster, &scope, drain);

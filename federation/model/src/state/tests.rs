@@ -5,6 +5,8 @@ mod audit;
 mod claims;
 mod clock;
 mod cluster_grants;
+mod declarations;
+mod declared_credentials;
 mod drains;
 mod exports;
 mod leases;

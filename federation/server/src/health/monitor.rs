@@ -179,5 +179,6 @@ fn server_facts(context: &Context, catalog: &CatalogSummary) -> ServerFacts {
         time: time::evaluate(context),
         refused_agents: context.recently_refused_agents(),
         history: context.history_health(),
+        declaration: context.declaration_health(),
     }
 }

@@ -7,8 +7,9 @@ use federation_health::call_problem::CallProblemKey;
 use federation_health::measurements::ClusterSignals;
 use federation_health::paths::unusable_relays;
 use federation_health::{
-    CallProblem, ClustersetCalls, ExpiredCluster, FailureKind, FederationHealth, HistoryHealth,
-    Problem, ProxyProblems, RefusedAgent, ServerAnswer, ServerHealth, SlowLink, TimeHealth,
+    CallProblem, ClustersetCalls, DeclarationHealth, ExpiredCluster, FailureKind, FederationHealth,
+    HistoryHealth, Problem, ProxyProblems, RefusedAgent, ServerAnswer, ServerHealth, SlowLink,
+    TimeHealth,
 };
 use federation_model::{Cluster, ClusterId, Lease, SharedMap, State, UnixMillis};
 use federation_raft::{MemberAnswers, MemberRole, MemberStatus, NodeStatus};
@@ -64,6 +65,7 @@ pub(crate) struct ServerFacts {
     /// Agents that this server refused recently, because of their identity or their trust domain.
     pub(crate) refused_agents: BTreeSet<RefusedAgent>,
     pub(crate) history: HistoryHealth,
+    pub(crate) declaration: DeclarationHealth,
 }
 
 impl HealthReport {
@@ -206,6 +208,7 @@ fn federation_health(
         shared_cas: catalog.shared_cas.clone(),
         refused_agents: server.refused_agents.clone(),
         history: server.history.clone(),
+        declaration: server.declaration.clone(),
         disconnected_agents: disconnected_agents.iter().map(millis).collect(),
         calls: calls.to_vec(),
         slow_links: inputs.slow_links.to_vec(),

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use federation_api::NEEDS_SAVED_STATE;
 use federation_api::federation as wire;
+use federation_model::command::DECLARATIONS_COMMAND_SET;
 use federation_model::history::Relation;
 use federation_model::{
     ClusterId, Command, HistoryPosition, Incarnation, OperatorState, ServiceId, Vip,
@@ -211,9 +212,11 @@ impl Context {
         }
 
         let state = self.node.read(|state, _| state.clone());
-        let decisions = self
+        let saved = self
             .verified_state(watcher)
-            .filter(|saved| saved.lineage.founded == state.lineage().founded)
+            .filter(|saved| saved.lineage.founded == state.lineage().founded);
+        let decisions = saved
+            .as_ref()
             .map(|saved| saved.decisions.later_than(state.decisions()))
             .unwrap_or_default();
 
@@ -223,15 +226,23 @@ impl Context {
             .filter(|(service, _)| state.vip(service).is_none())
             .collect();
 
+        let mut commands = Vec::new();
         if !decisions.is_empty() || !vips.is_empty() {
-            let cluster = watcher.cluster.clone();
-            let revision = self
-                .commit(Command::MergeSavedState {
-                    cluster,
-                    decisions,
-                    vips,
-                })
-                .await?;
+            commands.push(Command::MergeSavedState {
+                cluster: watcher.cluster.clone(),
+                decisions,
+                vips,
+            });
+        }
+        if let Some(saved) = saved
+            && saved.declared.adds_to(state.declared())
+            && self.are_all_upgraded(DECLARATIONS_COMMAND_SET).await
+        {
+            commands.push(Command::MergeDeclared(saved.declared));
+        }
+
+        if !commands.is_empty() {
+            let revision = self.commit_all(commands).await?;
             self.catch_up(revision).await?;
         }
         Ok(WatchStart::Snapshot)

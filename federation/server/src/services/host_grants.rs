@@ -19,11 +19,8 @@ pub(super) async fn grant(
         .host
         .parse()
         .map_err(|error| context.refuse_invalid("bad_host", &error))?;
-    if let Some(domain) = host
-        .as_str()
-        .strip_prefix("*.")
-        .filter(|domain| !domain.contains('.'))
-    {
+    if host.covers_top_level_domain() {
+        let domain = host.as_str().trim_start_matches("*.");
         let message = format!(
             "{host} covers a whole top-level domain; name your domain, such as *.example.{domain}"
         );

@@ -1,5 +1,5 @@
-//! `Join`: exchanges a one-time token for a certificate. The only method without a client
-//! certificate.
+//! `Join`: exchanges a join token or a declared credential for a certificate. The only method
+//! without a client certificate.
 
 use std::time::Duration;
 
@@ -130,11 +130,21 @@ fn proven_owner(
 
 /// Commits a join, and returns the owner for its certificate.
 async fn redeem(context: &Context, join: &Join) -> Result<Owner, Status> {
-    if let Err(rejection) = context.node.read(|state, _| state.check_join(join)) {
-        if matches!(rejection, Rejection::ClusterOwned { .. }) {
+    let now = context.node.now();
+    if let Err(rejection) = context.node.read(|state, _| state.check_join(join, now)) {
+        if matches!(
+            rejection,
+            Rejection::ClusterOwned { .. } | Rejection::ClusterNotGone { .. }
+        ) {
             context.refused_agents.record_join(join);
         }
         return Err(context.refuse_rejected(&rejection));
+    }
+
+    let is_declared = context.node.read(|state, _| state.is_declared_join(join));
+    if is_declared && !context.knows_all_removals(Some(&join.cluster)) {
+        let message = "this server has just started, and waits for the agents of other clusters";
+        return Err(context.refuse(Code::Unavailable, "unconfirmed", message));
     }
 
     let command = if context.are_all_upgraded(OWNERS_COMMAND_SET).await {
@@ -177,9 +187,12 @@ async fn within<O: Ord + Clone, T>(
 }
 
 fn cluster_of(context: &Context, hash: TokenHash) -> Option<ClusterId> {
-    context
-        .node
-        .read(|state, _| state.token(&hash).map(|token| token.cluster.clone()))
+    context.node.read(|state, _| {
+        let of_token = state.token(&hash).map(|token| &token.cluster);
+        of_token
+            .or_else(|| state.declared().cluster_of(&hash))
+            .cloned()
+    })
 }
 
 /// Returns the cluster of the token.

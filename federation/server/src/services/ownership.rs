@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use federation_health::{Problem, RefusedAgent};
 use federation_model::command::OWNERS_COMMAND_SET;
-use federation_model::token::Join;
+use federation_model::token::{Join, KeyHash};
 use federation_model::{ClusterId, Command, InstanceId, Owner, Rejection, TrustDomain};
 use tonic::Status;
 
@@ -71,10 +71,9 @@ impl RefusedAgents {
         );
     }
 
-    /// Records an agent whose token was refused. It has not sent its instance id, so its key names
-    /// it.
+    /// Records an agent whose token was refused.
     pub(super) fn record_join(&self, join: &Join) {
-        let instance = format!("{:?}", join.key);
+        let instance = instance_of(join.key);
         let agent = RefusedAgent {
             cluster: join.cluster.to_string(),
             instance,
@@ -117,9 +116,14 @@ impl RefusedAgents {
     }
 }
 
+/// An agent that joins has not sent its instance id, so its key names it.
+fn instance_of(key: KeyHash) -> String {
+    format!("{key:?}")
+}
+
 impl Context {
-    /// The agents that were refused recently, except for trust domains that an operator has
-    /// assigned since.
+    /// The agents that were refused recently, except for those that have joined through another server
+    /// since, and for trust domains that an operator has assigned since.
     pub(crate) fn recently_refused_agents(&self) -> BTreeSet<RefusedAgent> {
         let is_allowed_now = |agent: &RefusedAgent| {
             let domain = agent
@@ -138,8 +142,18 @@ impl Context {
         self.refused_agents
             .recent()
             .into_iter()
-            .filter(|agent| !is_allowed_now(agent))
+            .filter(|agent| !is_allowed_now(agent) && !self.has_joined(agent))
             .collect()
+    }
+
+    fn has_joined(&self, agent: &RefusedAgent) -> bool {
+        let Ok(cluster) = agent.cluster.parse::<ClusterId>() else {
+            return false;
+        };
+        let owner = self
+            .node
+            .read(|state, _| state.owners().get(&cluster).copied());
+        owner.is_some_and(|owner| instance_of(owner.key) == agent.instance)
     }
 
     /// Refuses an agent if the cluster has no owner yet, and another agent has registered it.

@@ -123,11 +123,22 @@ pub(super) fn status(context: &Context) -> wire::StatusResponse {
                 .map(ToString::to_string)
                 .collect()
         }),
+        declaration: Some(declaration_status(context)),
         drains_are_last_resort: context.drains_are_last_resort(),
         intermediates: context
             .node
             .read(|state, _| intermediates(state, context.trust.clusterset())),
     }
+}
+
+fn declaration_status(context: &Context) -> wire::DeclarationStatus {
+    let health = context.declaration_health();
+    context.node.read(|state, _| wire::DeclarationStatus {
+        generation: state.declared().generation(),
+        ignored: health.ignored.into_values().next(),
+        differences: health.differences.into_iter().collect(),
+        awaited_clusters: state.awaited_clusters().map(ToString::to_string).collect(),
+    })
 }
 
 fn intermediates(state: &State, clusterset: &TrustDomain) -> Vec<wire::ServerIntermediate> {

@@ -66,7 +66,7 @@ pub(super) async fn assignment(
 
 /// Whether an operator can assign `domain` to `cluster`. Below the clusterset's domain, the last
 /// label must be the cluster's name.
-pub(super) fn may_own(cluster: &ClusterId, clusterset: &TrustDomain, domain: &TrustDomain) -> bool {
+pub(crate) fn may_own(cluster: &ClusterId, clusterset: &TrustDomain, domain: &TrustDomain) -> bool {
     if domain == clusterset {
         return false;
     }

@@ -4,6 +4,7 @@ mod agents;
 mod backup;
 mod bundle_endpoint;
 mod connections;
+mod declaration;
 mod demand;
 mod drains;
 mod endpoint_lists;

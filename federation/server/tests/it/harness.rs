@@ -100,6 +100,7 @@ fn config(id: ServerId, dir: &Path) -> Config {
         await_restore: false,
         drains_are_last_resort: None,
         max_offline_days: None,
+        declaration: None,
     }
 }
 

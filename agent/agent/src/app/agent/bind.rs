@@ -242,6 +242,8 @@ impl Agent {
             loads: shared.loads.clone(),
             trust: shared.trust.clone(),
             trust_problem: installation.ca_manager.problem(),
+            expects_name_constraints: config.expects_name_constraints,
+            recovery_file: config.recovery_file.clone(),
             certificates: shared.certificates.clone(),
             jwks_failures: shared.jwks_failures.clone(),
             gateways: local_api.gateways(),

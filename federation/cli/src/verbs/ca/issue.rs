@@ -96,7 +96,7 @@ pub fn issue(ca: &Path, options: &Options<'_>, out: OutputDir<'_>) -> Result<Wri
 }
 
 /// File names and base64 need no quotes in YAML.
-pub(super) fn secret_manifest(
+pub(crate) fn secret_manifest(
     name: &str,
     namespace: &str,
     files: &[(&str, &str)],

@@ -13,6 +13,7 @@ use crate::arguments::{ConnectionArgs, Format};
 use crate::client::Client;
 use crate::failure::{Failure, Kind};
 use crate::json::without_nulls;
+use crate::kubectl::{Cluster, FIELD_MANAGER};
 use crate::output::{self, Report, format_unix_millis, note, print};
 use crate::survivors::{AgentSource, Page, Survivor, Survivors};
 use crate::verbs::status::Status;
@@ -151,7 +152,10 @@ async fn apply(survivor: &Survivor, planned: &TrafficOverride) -> Option<Cluster
         );
     }
 
-    match cluster.in_namespace(NAMESPACE).apply(&objects).await {
+    let cluster = cluster.in_namespace(NAMESPACE);
+    warn_of_manifests(&cluster, planned).await;
+
+    match cluster.apply(&objects).await {
         Ok(()) if is_applied(survivor, planned).await => Some(survivor.page.cluster.clone()),
         Ok(()) => None,
         Err(failure) => {
@@ -159,6 +163,48 @@ async fn apply(survivor: &Survivor, planned: &TrafficOverride) -> Option<Cluster
             None
         }
     }
+}
+
+/// A sync prunes only its own objects, so an override of this command stays. But a sync restores an
+/// override from Git, which would reverse this one or take precedence over it.
+async fn warn_of_manifests(cluster: &Cluster, planned: &TrafficOverride) {
+    let found = cluster
+        .get(&["trafficoverrides", "--show-managed-fields"])
+        .await;
+    let planned = manifest(planned);
+
+    for existing in found.unwrap_or_default() {
+        let Some(manager) = other_manager(&existing, &planned) else {
+            continue;
+        };
+
+        let name = existing.pointer("/metadata/name").and_then(Value::as_str);
+        let spec = planned.get("spec").unwrap_or(&Value::Null);
+        note(format_args!(
+            "warning: {manager} has applied the TrafficOverride {} in {}, which can reverse this change; \
+             commit this spec for it: {spec}",
+            name.unwrap_or_default(),
+            cluster.context
+        ));
+    }
+}
+
+/// The tool that has written `existing`, if it sets other traffic for the target of `planned`.
+fn other_manager<'a>(existing: &'a Value, planned: &Value) -> Option<&'a str> {
+    let is_same = |field| existing.pointer(field) == planned.pointer(field);
+    let has_same_target = ["/spec/cluster", "/spec/service", "/spec/zone"]
+        .into_iter()
+        .all(is_same);
+    if !has_same_target || is_same("/spec") {
+        return None;
+    }
+
+    let entries = existing.pointer("/metadata/managedFields")?.as_array()?;
+    let of_spec = entries
+        .iter()
+        .filter(|entry| entry.pointer("/fieldsV1/f:spec").is_some());
+    let mut managers = of_spec.filter_map(|entry| entry.get("manager")?.as_str());
+    managers.find(|manager| *manager != FIELD_MANAGER)
 }
 
 async fn is_applied(survivor: &Survivor, planned: &TrafficOverride) -> bool {
@@ -291,5 +337,29 @@ impl Report for Overridden {
             text += "A fenced cluster refuses connections until it has the override too.\n";
         }
         text + "When the servers are back, run this command again. `isthmus recover` keeps the change.\n"
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn override_from_git_is_found_if_it_sets_other_traffic() {
+        let planned = json!({"spec": {"cluster": "west", "percent": 100}});
+        let manager_of = |spec: Value, manager: &str| {
+            let fields = json!([{"manager": manager, "fieldsV1": {"f:spec": {}}}]);
+            let existing = json!({"spec": spec, "metadata": {"managedFields": fields}});
+            other_manager(&existing, &planned).map(str::to_owned)
+        };
+        let drained = json!({"cluster": "west", "percent": 0});
+
+        assert_eq!(manager_of(drained.clone(), "argocd").unwrap(), "argocd");
+        assert_eq!(manager_of(drained, FIELD_MANAGER), None);
+        assert_eq!(manager_of(planned["spec"].clone(), "argocd"), None);
+        assert_eq!(
+            manager_of(json!({"cluster": "east", "percent": 0}), "argocd"),
+            None
+        );
     }
 }

@@ -1,5 +1,7 @@
 //! Moves the agents to the new server. One cluster is enough: the others learn the address from it.
 
+use std::path::Path;
+
 use federation_model::OperatorState;
 use federation_model::traffic_override::TrafficOverride;
 use futures::future::join_all;
@@ -14,49 +16,86 @@ use crate::kubectl::Cluster;
 use crate::output::note;
 use crate::setup::rollout::{self, Until};
 use crate::setup::server::Server;
-use crate::setup::target::{TargetCluster, releases};
-use crate::setup::{AGENT, facts, problem};
+use crate::setup::target::TargetCluster;
+use crate::setup::{AGENT, facts, problem, synced};
 use crate::survivors::{AgentSource, Page, Survivor, Survivors};
 use crate::verbs::drain::delete_overrides;
 use crate::verbs::version::VERSION;
 
-pub(super) async fn move_to(
-    server: &Server<'_>,
-    own: &Member,
-    survivors: &Survivors,
-) -> Result<(), Failure> {
-    let target = server.target;
+pub(super) struct Mover<'a> {
+    pub(super) server: &'a Server<'a>,
+    pub(super) own: &'a Member,
+    /// Whether `--gitops` is set.
+    pub(super) is_synced: bool,
+    /// The operator's certificate, if `--home` has none.
+    pub(super) identity: Option<&'a Path>,
+}
 
-    target.progress.step(format_args!(
-        "moving the agents of {} to it",
-        survivors.names()
-    ));
-    let values = with_server(&target.agent.values, own);
-    target
-        .helm
-        .apply(
-            &target.cluster,
-            &target.agent,
-            &server.extend_agent_values(own, &values)?,
-        )
-        .await?;
-    rollout::wait(&target.cluster, AGENT, Until::Replaced, &target.progress).await?;
-    wait_for_agent(target, &target.cluster, own).await?;
+impl Mover<'_> {
+    pub(super) async fn move_all(&self, survivors: &Survivors) -> Result<(), Failure> {
+        let Self { server, own, .. } = *self;
+        let target = server.target;
+        target.progress.step(format_args!(
+            "moving the agents of {} to it",
+            survivors.names()
+        ));
 
-    for result in join_all(
-        survivors
-            .others
-            .iter()
-            .map(|survivor| move_other(target, survivor, own)),
-    )
-    .await
-    {
-        if let Err(failure) = result {
+        if !target.agent.is_synced {
+            let values =
+                server.extend_agent_values(own, &with_server(&target.agent.values, own))?;
+            target
+                .helm
+                .apply(&target.cluster, &target.agent, &values)
+                .await?;
+            rollout::wait(&target.cluster, AGENT, Until::Replaced, &target.progress).await?;
+        }
+        wait_for_agent(target, &target.cluster, own).await?;
+
+        let others = survivors.others.iter().map(|it| self.move_other(it));
+        for failure in join_all(others).await.into_iter().filter_map(Result::err) {
             note(format_args!("warning: {}", failure.cause()));
         }
+
+        remove_adopted_overrides(target, survivors, self.identity).await
     }
 
-    remove_adopted_overrides(target, survivors).await
+    /// Saves the cluster in `--home`, and corrects its values for later installations.
+    async fn move_other(&self, survivor: &Survivor) -> Result<(), Failure> {
+        let target = self.server.target;
+        let Some(cluster) = survivor.access() else {
+            return Ok(());
+        };
+
+        let uid = facts::uid(cluster).await?;
+        target
+            .home
+            .update(|saved| {
+                let saved = saved
+                    .clusters
+                    .entry(survivor.page.cluster.clone())
+                    .or_default();
+                saved.access = cluster.clone();
+                saved.uid = uid;
+                saved.is_installed = true;
+            })
+            .await?;
+
+        let (agent, old_server) = synced::releases(&target.helm, cluster, self.is_synced).await?;
+        if old_server.version.is_some() && !old_server.is_synced {
+            note(format_args!(
+                "remove the old server: helm --kube-context {} -n {} uninstall {}",
+                cluster.context, cluster.namespace, old_server.name
+            ));
+        }
+        // Another version of the chart would upgrade the cluster.
+        if agent.version.as_deref() == Some(VERSION) && !agent.is_synced {
+            let values = with_server(&agent.values, self.own);
+            target.helm.apply(cluster, &agent, &values).await?;
+            rollout::wait(cluster, AGENT, Until::Replaced, &target.progress).await?;
+        }
+
+        wait_for_agent(target, cluster, self.own).await
+    }
 }
 
 fn with_server(values: &serde_json::Value, own: &Member) -> serde_json::Value {
@@ -64,49 +103,6 @@ fn with_server(values: &serde_json::Value, own: &Member) -> serde_json::Value {
         &without(values, &["localServer"]),
         &json!({"servers": [own.api]}),
     ])
-}
-
-/// Saves the cluster in `--home`, and corrects its values for later installations.
-async fn move_other(
-    target: &TargetCluster<'_>,
-    survivor: &Survivor,
-    own: &Member,
-) -> Result<(), Failure> {
-    let Some(cluster) = survivor.access() else {
-        return Ok(());
-    };
-
-    let uid = facts::uid(cluster).await?;
-    target
-        .home
-        .update(|saved| {
-            let saved = saved
-                .clusters
-                .entry(survivor.page.cluster.clone())
-                .or_default();
-            saved.access = cluster.clone();
-            saved.uid = uid;
-            saved.is_installed = true;
-        })
-        .await?;
-
-    let (agent, old_server) = releases(&target.helm, cluster).await?;
-    if old_server.version.is_some() {
-        note(format_args!(
-            "remove the old server: helm --kube-context {} -n {} uninstall {}",
-            cluster.context, cluster.namespace, old_server.name
-        ));
-    }
-    // Another version of the chart would upgrade the cluster.
-    if agent.version.as_deref() == Some(VERSION) {
-        target
-            .helm
-            .apply(cluster, &agent, &with_server(&agent.values, own))
-            .await?;
-        rollout::wait(cluster, AGENT, Until::Replaced, &target.progress).await?;
-    }
-
-    wait_for_agent(target, cluster, own).await
 }
 
 async fn wait_for_agent(
@@ -127,10 +123,12 @@ async fn wait_for_agent(
         );
 
         if page.is_outdated {
-            return Err(problem(
-                cause,
-                "allow this connection, or choose another --server-address; then run this command again",
-            ));
+            let next = if target.agent.is_synced {
+                "commit the value servers, and allow the connection; then run this command again"
+            } else {
+                "allow this connection, or choose another --server-address; then run this command again"
+            };
+            return Err(problem(cause, next));
         }
         if !state.is_some_and(|state| state.servers.contains(&own.api)) {
             return Err(problem(
@@ -148,11 +146,12 @@ async fn wait_for_agent(
 async fn remove_adopted_overrides(
     target: &TargetCluster<'_>,
     survivors: &Survivors,
+    identity: Option<&Path>,
 ) -> Result<(), Failure> {
     // ISTHMUS_SERVERS can name the old servers.
     let connection = ConnectionArgs {
         servers: Vec::new(),
-        identity: None,
+        identity: identity.map(Into::into),
         agents: Vec::new(),
         home: Some(target.home.0.clone()),
     };

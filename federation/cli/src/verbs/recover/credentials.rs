@@ -1,9 +1,10 @@
 //! Finds the clusterset's CA, and gives it to a machine that has only the recovery key.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use federation_model::{Bundle, TrustDomain};
 use federation_trust::bundle_set::{bundle_from_pem, domain_in_pem};
+use federation_trust::{Identity, TrustError};
 use zeroize::Zeroizing;
 
 use crate::arguments::{ConnectionArgs, RecoverArgs};
@@ -12,6 +13,7 @@ use crate::home::Home;
 use crate::kubectl::Cluster;
 use crate::setup::offline_root;
 use crate::setup::sealed_ca::{self, ClustersetCa};
+use crate::setup::target::TargetCluster;
 use crate::verbs::ca::{self, OutputDir};
 
 const OPERATOR_DAYS: u64 = 365;
@@ -23,6 +25,8 @@ pub(super) struct Credentials {
     decrypted: Option<(ClustersetCa, Zeroizing<String>)>,
     /// The directory with the key of the CA, if that is offline.
     offline_root: Option<PathBuf>,
+    /// The operator's certificate, if the key of the CA is not available.
+    identity: Option<PathBuf>,
 }
 
 impl Credentials {
@@ -57,11 +61,14 @@ impl Credentials {
             return Self::new(&ca.certificate, None);
         }
 
-        // A backup needs no key of the CA.
+        let default_key_file = sealed_ca::key_file(&home);
+        let has_recovery_key = arguments.recovery_key_file.is_some() || default_key_file.exists();
+
+        // A backup needs no key of the CA, and neither does a server with cert-manager.
         if let Some(identity) = &connection.identity
-            && arguments.save.is_some()
+            && (arguments.save.is_some() || !has_recovery_key)
         {
-            return Self::new(&ca::read(&identity.join("ca.pem"))?, None);
+            return Self::of_operator(identity);
         }
 
         let target = target.ok_or_else(|| {
@@ -71,7 +78,7 @@ impl Credentials {
         let key_file = arguments
             .recovery_key_file
             .clone()
-            .unwrap_or_else(|| sealed_ca::key_file(&home));
+            .unwrap_or(default_key_file);
         let ca = ClustersetCa::in_cluster(target, &key_file).await?;
 
         Self::new(&ca.certificate.clone(), Some((ca, ca::read(&key_file)?)))
@@ -90,7 +97,59 @@ impl Credentials {
             bundle,
             decrypted,
             offline_root: None,
+            identity: None,
         })
+    }
+
+    /// The name of the clusterset is in the certificate, because a CA of cert-manager may lack it.
+    fn of_operator(identity: &Path) -> Result<Self, Failure> {
+        let invalid = |error: TrustError| {
+            let cause = format!("invalid certificate in {}: {error}", identity.display());
+            Failure::new(Kind::Usage, cause)
+        };
+        let read = |name| ca::read(&identity.join(name));
+
+        let operator =
+            Identity::from_pem(&read("cert.pem")?, &read("key.pem")?).map_err(invalid)?;
+        let bundle = bundle_from_pem(operator.id().trust_domain(), &read("ca.pem")?);
+        Ok(Self {
+            bundle: bundle.map_err(invalid)?,
+            decrypted: None,
+            offline_root: None,
+            identity: Some(identity.to_owned()),
+        })
+    }
+
+    pub(super) fn identity(&self) -> Option<&Path> {
+        self.identity.as_deref()
+    }
+
+    /// Without the key of the CA, the server needs cert-manager or an existing Secret.
+    pub(super) async fn check_server_gets_ca(
+        &self,
+        target: &TargetCluster<'_>,
+    ) -> Result<(), Failure> {
+        let ca = &target.values.server.ca;
+        if self.identity.is_none() || !ca.issuer_ref.is_empty() {
+            return Ok(());
+        }
+        if !target
+            .cluster
+            .get(&["secret", &ca.secret])
+            .await?
+            .is_empty()
+        {
+            return Ok(());
+        }
+
+        let cause = format!(
+            "the new server needs the key of the clusterset CA, and {} has no Secret {}",
+            target.name, ca.secret
+        );
+        Err(Failure::new(Kind::Usage, cause).hint(
+            "use --recovery-key-file, --home with the directory that contains ca/, or --offline-root; \
+             with cert-manager, pass server.ca.issuerRef with --values",
+        ))
     }
 
     pub(super) fn clusterset(&self) -> &TrustDomain {

@@ -4,10 +4,11 @@
 //! new data directory, so an old server's data on the same volume stays untouched, and a second run
 //! of the command finds the work of the first one.
 
-use federation_model::Backup;
+use federation_model::{Backup, ClusterId, VipRanges};
 use serde_json::{Value, json};
 
 use super::agents;
+use super::commit::{self, Commit};
 use super::credentials::Credentials;
 use crate::arguments::{NewClusterArgs, RecoverArgs};
 use crate::client::SERVER_POD;
@@ -18,8 +19,8 @@ use crate::kubectl::Cluster;
 use crate::setup::helm::{Helm, Release};
 use crate::setup::rollout::{self, Until};
 use crate::setup::server::{Server, own_member};
-use crate::setup::target::{TargetCluster, releases};
-use crate::setup::{SERVER, problem};
+use crate::setup::target::{Known, TargetCluster};
+use crate::setup::{SERVER, problem, report_all, synced};
 use crate::survivors::Survivors;
 use crate::values::Values;
 use crate::verbs::version::VERSION;
@@ -36,6 +37,12 @@ pub(super) struct NewServer {
     own: Member,
     /// The image of the agents.
     image: Value,
+    /// The VIP ranges of the catalog as chart values, unless they are the default.
+    vips: Value,
+    /// The releases of the agent and of the server.
+    releases: (Release, Release),
+    /// Whether `--gitops` is set.
+    is_synced: bool,
     /// Whether an earlier run has started this server, and an agent already uses it.
     pub(super) is_followed: bool,
 }
@@ -49,7 +56,8 @@ impl NewServer {
         survivors: &Survivors,
         backup: &Backup,
     ) -> Result<Self, Failure> {
-        let (agent, server) = releases(&Helm::new().await?, cluster).await?;
+        let (agent, server) =
+            synced::releases(&Helm::new().await?, cluster, arguments.gitops).await?;
         if agent.version.as_deref() != Some(VERSION) {
             let version = agent.version.as_deref().unwrap_or("no release");
             return Err(problem(
@@ -79,7 +87,7 @@ impl NewServer {
         own.id = if is_resumed {
             Values::decode(&server.values)?.server.id
         } else {
-            unused_id(&home.load()?, &server)?
+            new_id(&home.load()?, &survivors.first.page.cluster, &server)?
         };
 
         Ok(Self {
@@ -100,12 +108,18 @@ impl NewServer {
             recovery: if is_resumed { earlier } else { replaced },
             own,
             image: only(&agent.values, "image"),
+            vips: vip_values(backup),
+            releases: (agent, server),
+            is_synced: arguments.gitops,
             is_followed,
         })
     }
 
-    /// Lets the API server check the release of the server.
-    pub(super) async fn verify(&self, credentials: &Credentials) -> Result<(), Failure> {
+    /// Makes the checks of `install`. Returns what to commit, if a tool applies the chart from Git.
+    pub(super) async fn verify(
+        &self,
+        credentials: &Credentials,
+    ) -> Result<Option<Commit>, Failure> {
         let target = self.target().await?;
         let server = Server {
             target: &target,
@@ -113,7 +127,14 @@ impl NewServer {
             group: &[],
         };
 
-        server.manifests().await.map(drop)
+        credentials.check_server_gets_ca(&target).await?;
+        report_all(target.problems(credentials.clusterset()).await?)?;
+        target.verify(&server.manifests().await?).await?;
+
+        if !target.server.is_synced {
+            return Ok(None);
+        }
+        Commit::new(&server, &server.planned()).map(Some)
     }
 
     /// Returns the address of the server, once the agents use it.
@@ -133,13 +154,18 @@ impl NewServer {
             group: &[],
         };
 
+        credentials.check_server_gets_ca(&target).await?;
         credentials.save(&self.home).await?;
         target.save(credentials.clusterset()).await?;
         self.home
             .update(|saved| self.replace_servers(saved, &target))
             .await?;
 
-        let own = server.install().await?;
+        let own = if target.server.is_synced {
+            commit::install(&server, &self.recovery).await?
+        } else {
+            server.install().await?
+        };
         if !self.is_followed {
             // A StatefulSet does not replace a pod that is not ready.
             cluster.delete(&["pod", SERVER_POD]).await?;
@@ -150,7 +176,13 @@ impl NewServer {
         }
         rollout::wait(cluster, SERVER, Until::Ready, progress).await?;
 
-        agents::move_to(&server, &own, survivors).await?;
+        let mover = agents::Mover {
+            server: &server,
+            own: &own,
+            is_synced: self.is_synced,
+            identity: credentials.identity(),
+        };
+        mover.move_all(survivors).await?;
         Ok(own.api)
     }
 
@@ -167,14 +199,13 @@ impl NewServer {
             values = merged([&values, &json!({"server": {"members": [&self.own]}})]);
         }
 
-        let mut target = TargetCluster::read_with(
-            self.home.clone(),
-            &self.arguments,
-            true,
-            &values,
-            &self.image,
-        )
-        .await?;
+        let known = Known {
+            inherited: merged([&self.image, &self.vips]),
+            releases: Some(self.releases.clone()),
+        };
+        let mut target =
+            TargetCluster::read_with(self.home.clone(), &self.arguments, true, &values, known)
+                .await?;
         target.installed_server = has_address.then(|| self.own.clone());
         let planned = target
             .saved
@@ -222,8 +253,30 @@ impl NewServer {
     }
 }
 
-fn unused_id(saved: &Clusterset, release: &Release) -> Result<u64, Failure> {
+fn vip_values(backup: &Backup) -> Value {
+    let ranges = backup.state.vip_ranges();
+    if ranges == VipRanges::FOR_NEW_CLUSTERSETS {
+        return Value::Null;
+    }
+    json!({"server": {"vips": {"v4": ranges.v4, "v6": ranges.v6}}})
+}
+
+fn new_id(saved: &Clusterset, cluster: &ClusterId, release: &Release) -> Result<u64, Failure> {
     let server = Values::decode(&release.values)?.server;
+
+    // An earlier run has printed this id, and its commit may be on its way.
+    let reserved = saved
+        .clusters
+        .get(cluster)
+        .and_then(|it| it.server.as_ref());
+    if let Some(reserved) = reserved
+        && release.is_synced
+        && reserved.id % ID_STEP == 0
+        && reserved.id > server.id
+    {
+        return Ok(reserved.id);
+    }
+
     let in_home = saved.clusters.values().filter_map(|it| it.server.as_ref());
     let highest = in_home
         .chain(&server.members)

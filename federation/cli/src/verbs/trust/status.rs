@@ -74,6 +74,10 @@ pub struct Ca {
     pub key: String,
     /// A distinguished name, or `self-signed`. Known while the CA signs in a connected cluster.
     pub issuer: Option<String>,
+    /// The name constraints of the CA and its issuers, or `none`. Known as long as the issuer, except
+    /// for a self-signed CA, which no other party trusts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name_constraints: Option<String>,
     /// Expiry time, RFC 3339.
     pub not_after: String,
     /// Whole days until the certificate expires; negative afterwards.
@@ -152,6 +156,7 @@ pub fn report(catalog: &CatalogView) -> TrustStatus {
             .filter(|ca| ca.id == issuer.ca)
         {
             ca.issuer = Some(issuer.name().to_owned());
+            ca.name_constraints = issuer.describe_name_constraints().map(str::to_owned);
         }
     }
 
@@ -206,6 +211,7 @@ impl Domain {
                 id,
                 key: info.key,
                 issuer: None,
+                name_constraints: None,
             });
         }
 
@@ -285,6 +291,7 @@ impl Report for TrustStatus {
             .collect();
 
         for (title, lines) in [
+            ("Name constraints", name_constraints(&self.domains)),
             ("CA rotations", rotations),
             ("Revoked", revoked),
             ("Federated trust domains", federated),
@@ -296,6 +303,19 @@ impl Report for TrustStatus {
 
         text
     }
+}
+
+/// One line for each CA whose name constraints are known.
+fn name_constraints(domains: &[Domain]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for domain in domains {
+        let known = domain
+            .authorities
+            .iter()
+            .flat_map(|ca| &ca.name_constraints);
+        lines.extend(known.map(|text| format!("{}: {text}", domain.trust_domain)));
+    }
+    lines
 }
 
 /// One row for each CA, and for each trust domain without a CA.
@@ -390,6 +410,7 @@ mod tests {
             issuer: "CN=Issuing".to_owned(),
             root: "CN=Root".to_owned(),
             root_key_id: "01".to_owned(),
+            name_constraints: Some(String::new()),
         };
         for cluster in ["east", "west"] {
             let reported = catalog
@@ -401,6 +422,10 @@ mod tests {
 
         let text = report(&catalog).to_text();
         assert!(text.contains("  CN=Issuing\n"), "{text}");
+        assert!(
+            text.contains("Name constraints:\n  east.lab: none\n"),
+            "{text}"
+        );
         assert!(
             text.contains("Clusters east, west share the root CA CN=Root."),
             "{text}"

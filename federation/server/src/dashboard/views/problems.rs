@@ -148,6 +148,8 @@ fn runbook(problem: &Problem) -> &'static str {
         | Problem::RolledBack { .. }
         | Problem::DrainLost { .. }
         | Problem::AgentOutdated { .. }
+        | Problem::DeclarationIgnored { .. }
+        | Problem::DeclarationDiffers { .. }
         | Problem::ConflictingExports { .. } => "problems",
     }
 }
@@ -180,6 +182,8 @@ fn page(problem: &Problem) -> String {
         | Problem::DrainLost { cluster, .. }
         | Problem::AgentOutdated { cluster, .. }
         | Problem::AgentRefused(RefusedAgent { cluster, .. }) => format!("clusters/{cluster}"),
+        // A removed cluster has no page.
+        Problem::DeclarationDiffers { .. } => "audit".to_owned(),
         Problem::ConflictingExports { .. } => "services?show=disagreeing".to_owned(),
         Problem::SharedCa { .. }
         | Problem::CertificateExpiring { .. }
@@ -194,6 +198,7 @@ fn page(problem: &Problem) -> String {
         | Problem::DiskFull { .. }
         | Problem::DataLost { .. }
         | Problem::RolledBack { .. }
+        | Problem::DeclarationIgnored { .. }
         | Problem::MixedVersions { .. } => "servers".to_owned(),
     }
 }

@@ -216,8 +216,10 @@ fn diagnostics() -> Diagnostics {
             ),
         ]
         .into(),
+        lacks_recovery_secret: true,
         ca_issuer: Some(CaIssuer {
             root: "O=lab".to_owned(),
+            name_constraints: Some("permits DNS:svc".to_owned()),
             ..CaIssuer::default()
         }),
     }

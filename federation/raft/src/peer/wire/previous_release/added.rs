@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use federation_model::audit::{Access, Actor, Operation};
 use federation_model::cluster_grant::GrantUpdate;
+use federation_model::declaration::{Declaration, DeclaredMember};
 use federation_model::global_host::HostGrant;
 use federation_model::operator_state::Decisions;
 use federation_model::testing::parse;
@@ -177,6 +178,28 @@ fn access_commands() -> Vec<Command> {
     ]
 }
 
+fn declaration_commands() -> Vec<Command> {
+    let member = DeclaredMember {
+        credential: Some(TOKEN),
+        may_replace: true,
+        namespaces: Some([parse("team-*")].into()),
+        region: Some(parse("eu")),
+        trust_domain: Some(parse("cluster.local")),
+        logins: Some(UserRole::Viewer),
+        hosts: [(parse("www.example.com"), HostGrant::default())].into(),
+        ..DeclaredMember::default()
+    };
+
+    vec![
+        Command::Declare(Box::new(Declaration {
+            clusterset: parse("lab"),
+            generation: 7,
+            members: [(east(), member)].into(),
+        })),
+        Command::MergeDeclared(Default::default()),
+    ]
+}
+
 #[test]
 fn added_commands_keep_their_encoding() {
     let commands = [
@@ -184,6 +207,7 @@ fn added_commands_keep_their_encoding() {
         recovery_commands(),
         trust_commands(),
         access_commands(),
+        declaration_commands(),
     ];
     check_each("raft-added-commands.txt", &commands.concat());
 }
@@ -197,6 +221,19 @@ fn added_rejections_keep_their_encoding() {
         Rejection::NamespaceNotGranted {
             cluster: east(),
             namespace: parse("demo"),
+        },
+        Rejection::CredentialEnded { cluster: east() },
+        Rejection::ClusterNotGone {
+            cluster: east(),
+            reason: "its agent is connected".to_owned(),
+        },
+        Rejection::StaleDeclaration {
+            given: 6,
+            applied: 7,
+        },
+        Rejection::DeclarationRemovesExport {
+            cluster: east(),
+            service: parse("demo/echo"),
         },
     ];
     check_each("raft-added-rejections.txt", &rejections);

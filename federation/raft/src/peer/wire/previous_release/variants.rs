@@ -110,7 +110,7 @@ fn commands() -> Vec<Command> {
         RecordOperation { by: by(), operation: Operation::BackupSaved };
         added: AssignTrustDomain, StartDrain, AbortDrain, GrantHost, AllowReplacement, JoinCluster, AdoptCluster,
             RecordRollback, MergeSavedState, ConfirmPublished, StepClock, SkipInRotation, GrantCluster,
-            PutIntermediate, RecordAccess
+            PutIntermediate, RecordAccess, Declare, MergeDeclared
     };
 
     let operations = samples! { Operation:
@@ -192,7 +192,8 @@ fn all_outcomes_keep_their_encoding() {
         LastGateway { cluster: east(), gateway },
         LastExporter { cluster: east(), services: 8, first: service() },
         TooMany { what: "ports".into(), given: 10, max: 9 };
-        added: DrainsChanged, NoDrain, ClusterOwned, NamespaceNotGranted
+        added: DrainsChanged, NoDrain, ClusterOwned, NamespaceNotGranted, CredentialEnded,
+            ClusterNotGone, StaleDeclaration, DeclarationRemovesExport
     };
 
     let outcomes = rejections.into_iter().map(Err).chain([Ok(())]).collect();
