@@ -212,6 +212,7 @@ impl NewServer {
             .clusters
             .entry(target.name.clone())
             .or_default();
+        planned.access = target.cluster.clone();
         planned.server = Some(self.own.clone());
 
         Ok(target)
