@@ -184,7 +184,8 @@ def test_operator_follows_the_runbook_while_a_tool_syncs_from_git(lab: kind.Lab,
 
         with load("whoami", "checkout", "db") as seen:
             assert kubectl("-n", SYSTEM, "get", "trafficoverrides", "-o", "name")
-            repository.commit_printed(runbook.follow("isthmus recover"))
+            # The second command waits for a commit that comes late.
+            threading.Timer(10, repository.commit_printed, [runbook.follow("isthmus recover")]).start()
             repository.commit("clusters/east/server.yaml", {"server": {"enabled": False}})
             runbook.recover_twice()
 
