@@ -102,11 +102,13 @@ impl State {
         let previous = self.previous_entry(cluster);
 
         if member.is_removed {
-            let ended = &mut Arc::make_mut(&mut self.declared).ended;
-            ended.extend(member.credential.into_iter().chain(previous.credential));
             if !previous.is_removed {
                 self.remove_declared(cluster, changed, previous_exports);
             }
+            self.end_credential(cluster);
+            Arc::make_mut(&mut self.declared)
+                .ended
+                .extend(member.credential);
         }
 
         let grant = self.declared_grant(cluster, &previous, member);

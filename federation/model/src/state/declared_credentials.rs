@@ -177,6 +177,9 @@ impl State {
         for credential in listed.into_iter().chain(used) {
             Arc::make_mut(&mut self.declared).ended.insert(credential);
         }
+        if used.is_some() && !self.owners.contains_key(cluster) {
+            Arc::make_mut(&mut self.declared).joins.remove(cluster);
+        }
     }
 
     /// Takes the later declaration and the ended credentials of an agent's copy. Grants are not
