@@ -39,8 +39,9 @@ for binary in "$@"; do
     fi
 done
 # For JWKS, bundle endpoints and TLS to external services.
-for certificates in /etc/ssl/certs/ca-certificates.crt /etc/pki/tls/certs/ca-bundle.crt; do
+for certificates in /etc/ssl/certs/ca-certificates.crt /etc/pki/tls/certs/ca-bundle.crt /etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem; do
     [ ! -f "$certificates" ] || install -D -m 644 "$certificates" "$rootfs/etc/ssl/certs/ca-certificates.crt"
 done
+[ -s "$rootfs/etc/ssl/certs/ca-certificates.crt" ] || { echo 'rootfs.sh: this machine has no CA bundle; install ca-certificates' >&2 && exit 1; }
 printf 'nonroot:x:65532:65532:nonroot:/nonexistent:/sbin/nologin\n' >"$rootfs/etc/passwd"
 printf 'nonroot:x:65532:\n' >"$rootfs/etc/group"

@@ -55,16 +55,28 @@ for variable in $(sed '/^choose_node_image/q' "$here/up.sh" | grep -oE '(^| )[a-
     expect "choice of the node image keeps \$$variable of up.sh" '* kept' "$variable=kept; choose_node_image; echo \$$variable" >/dev/null
 done
 
-mock docker 'echo 128'
-expect 'low inotify limit is explained' '*only 128*sysctl -w*' 'check_inotify image'
+mock docker 'echo 128; echo v2'
+expect 'inotify limit of Ubuntu stops the lab' '*3 nodes need about 201*sysctl -w fs.inotify.max_user_instances=512' 'check_inotify image 3; echo continued'
 expect 'errors of kind are shown' '*requires cgroup v2' '
     DOCKER_HOST=unix:///mock ISTHMUS_NODE_IMAGE=image "$root/deploy/setup/kind-cluster.sh" up east 1 "$HOME/config"'
-mock docker 'echo 512'
-expect 'sufficient inotify limit is accepted' '' 'check_inotify image'
+mock docker 'echo 512; echo v2'
+expect 'advised inotify limit is accepted' continued 'check_inotify image 3; echo continued'
+mock docker 'echo 128'
+expect 'default inotify limit is enough with cgroup v1' continued 'check_inotify image 4; echo continued'
 
 mock docker 'echo 2000000000'
 expect 'small virtual machine is explained' '*only 2000 MB*8 GB' check_memory
 expect 'process lab leads to the kind lab on macOS' '*make kind*' '"$root/deploy/setup/envoy.sh"'
+mock docker '[ "$1" != pull ] || echo "rate limit" >&2; exit 1'
+expect 'failed pull of Envoy is shown on macOS' '*rate limit*could not pull*' 'ISTHMUS_NODE_IMAGE=image; provide_envoy'
 
-image=${ENVOY_IMAGE%@*}
-grep -qF "image: ${image#docker.io/}" "$root/deploy/chart/values.yaml" || fail "ENVOY_IMAGE in lib.sh differs from the chart's default"
+new_machine
+mock uname 'echo Linux'
+for program in cargo ldd nft strip; do mock "$program" :; done
+expect 'missing compiler is explained' '*apt install build-essential*' check_compiler
+mock cc 'echo libc.a'
+expect 'missing static library of Fedora is explained' '*dnf install glibc-static*' check_compiler
+mock cc 'echo /usr/lib64/libc.a'
+expect 'complete toolchain is accepted' continued 'check_compiler; echo continued'
+
+grep -qF "image: ${ENVOY_IMAGE%@*}" "$root/deploy/chart/values.yaml" || fail "ENVOY_IMAGE in lib.sh differs from the chart's default"

@@ -92,6 +92,7 @@ fi
 
 # 1. Tools.
 began=$(now)
+[ -n "$from" ] || check_compiler
 engine=$("$root/deploy/setup/engine.sh")
 export "$engine"
 kind=${ISTHMUS_KIND:-$(tool kind)}
@@ -100,15 +101,11 @@ helm=$(tool helm)
 export ISTHMUS_KIND="$kind"
 choose_node_image
 node_image=$("$root/deploy/setup/node-image.sh")
-[ -f "$state/clusters" ] || check_inotify "$node_image"
+case $workers in *=*) node_count=${workers#*=} ;; *) node_count=0 ;; esac
+for name in $clusters; do node_count=$((node_count + 1)); done
+[ -f "$state/clusters" ] || check_inotify "$node_image" "$node_count"
 builds_images_on_host || check_memory
-# Without public images, the binary comes from a package.
-envoy=${ISTHMUS_ENVOY:-}
-if [ -z "$envoy" ] && [ -n "${ISTHMUS_NODE_IMAGE:-}" ] && envoy_image=$(pull_image "$ENVOY_IMAGE"); then
-    docker tag "$envoy_image" isthmus-envoy:kind
-else
-    envoy=$("$root/deploy/setup/envoy.sh")
-fi
+envoy=${ISTHMUS_ENVOY:-$(provide_envoy)}
 # Binaries of this machine need its libraries in the images.
 [ -z "$from$envoy" ] || builds_images_on_host || [ "$(uname -s)" != Linux ] || install_debian binutils nftables
 # The lab would otherwise install into the clusters of another checkout or of the user, and down.sh would delete them.
@@ -261,9 +258,9 @@ Try:
   kubectl --context kind-west -n demo get serviceexport,serviceimport
   .kind/isthmus status
   .kind/isthmus explain demo/echo --from east
-  cargo run -p multi-cluster-e2e-lab -- kind-check      (all checks)
   deploy/kind/down.sh                                   (remove the lab)
 TEXT
+[ "$(uname -s)" != Linux ] || echo '  cargo run -p multi-cluster-e2e-lab -- kind-check      (all checks)'
 [ -z "$telemetry" ] || cat <<TEXT
 
 Telemetry (docs/tasks/telemetry.md):

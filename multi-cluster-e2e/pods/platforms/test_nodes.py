@@ -31,6 +31,9 @@ from workload import HTTP
 
 pytestmark = pytest.mark.usefixtures("all_pods")
 
+# With cgroup v1, each controller has a root. With cgroup v2, a process can only be in a leaf.
+OTHER_CGROUPS = "$(ls /sys/fs/cgroup/init.scope/cgroup.procs 2>/dev/null || ls /sys/fs/cgroup/*/cgroup.procs)"
+
 
 def on_worker(script: str) -> str:
     return docker("exec", WORKER, "bash", "-ec", script)
@@ -95,7 +98,7 @@ def test_connections_survive_the_oldest_container_without_a_pause_process() -> N
     with applied(deployment("crio", PLAIN, first, container(readinessProbe={"httpGet": {"port": HTTP}, "periodSeconds": 1}))):
         wait_ready(PLAIN, "crio")
         [pause] = processes(PLAIN, "crio", "pause")
-        on_worker(f"for group in /sys/fs/cgroup/*/cgroup.procs; do echo {pause} >$group || true; done")
+        on_worker(f"for group in {OTHER_CGROUPS}; do echo {pause} >$group || true; done")
         assert not processes(PLAIN, "crio", "pause")
         join_while_running("crio")
         with LOCAL_PLAIN.during("hold", address(PLAIN, "crio")) as held:
@@ -153,7 +156,7 @@ def test_unused_directory_with_all_plugins_stops_no_pod() -> None:
 
 @pytest.mark.slow
 def test_check_names_a_node_on_which_the_plugin_has_no_effect() -> None:
-    on_worker("cp /etc/cni/net.d/10-bridge.conflist /etc/cni/net.d/0.conflist")
+    on_worker("cd /etc/cni/net.d; cp $(ls *.conflist | grep -v isthmus | head -n1) 0.conflist")
     try:
         wait_for(lambda: check_reports(WORKER, "0.conflist sorts before", "ambient.cni.enabled=false"), True)
         assert reaches(LOCAL_AMBIENT, SERVER)
