@@ -49,7 +49,7 @@ BENCHMARK_TESTS := binary_id(multi-cluster-e2e-bench::small_runs)
 
 .DEFAULT_GOAL := help
 .PHONY: help lab test lint test-system check e2e soak verify lab-programs programs test-programs optimized rust-tests system-tests docs docs-check site chart-check \
-	verify-check lab-check pod-tests lint-rust lint-scripts check-changes default-failover with-telemetry wan simulator benchmarks $(POD_PARTS) fixtures torture bench sim traffic-sim fuzz setup envoy \
+	verify-check lab-check pod-tests lint-rust lint-scripts check-changes default-failover with-telemetry wan kernel simulator benchmarks $(POD_PARTS) fixtures torture bench sim traffic-sim fuzz setup envoy \
 	acme istio-crds kubernetes prometheus chromium luacheck namespace-tools network-tools build dist fmt deny clean kind kind-down images conformance \
 	gateway-conformance interop upgrade
 
@@ -133,6 +133,9 @@ default-failover: envoy programs
 
 wan: network-tools programs ## Test connections, leases and the leader for ten minutes on long and lossy links (requires root)
 	ISTHMUS_REQUIRE=all ISTHMUS_WAN_LONG=1 $(NEXTEST) --profile $@ --test-threads 3 wan::endurance wan::paths
+
+kernel: namespace-tools test-programs ## Load the capture rules and connect under QEMU, on Debian's kernel with cgroup v2 (requires root)
+	multi-cluster-e2e/kernel/run.sh $(TARGET)/debug
 
 simulator: programs
 	$(NEXTEST) --profile $@ --filterset '$(SIMULATOR_TESTS)'

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use agent_data_plane::machine::Probe;
 use agent_data_plane::sidecars::PortSet;
-use agent_inject::ambient::rules::{self, Redirection};
+use agent_inject::ambient::rules::{self, LocalAddresses, Redirection};
 use agent_inject::options::PodOptions;
 use east_west_gateway_data_path::agent::AgentEndpoint;
 use federation_kit::exit::chain;
@@ -166,6 +166,7 @@ impl Machine {
 
         let redirection = &Redirection {
             options,
+            local_addresses: LocalAddresses::Routed,
             inbound_port,
             outbound_port,
             probe_secret: None,

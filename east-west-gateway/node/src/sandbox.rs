@@ -1,12 +1,14 @@
 //! The rules and listeners in the network namespace of one pod.
 
+use std::collections::BTreeSet;
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use agent_ambient::PodConfig;
 use agent_data_plane::sidecars::PortSet;
-use agent_inject::ambient::rules::{self, Redirection};
+use agent_inject::ambient::rules::{self, LocalAddresses, Redirection};
 use agent_inject::options::{PodOptions, inbound_ports};
 use federation_kit::netns::Network;
 
@@ -25,6 +27,8 @@ pub(crate) struct Sandbox {
     listeners: Option<Listeners>,
     /// The last rules that this process wrote, and the configuration that they are for.
     written: Option<(String, Arc<PodConfig>)>,
+    /// The addresses of the pod in those rules.
+    addresses: BTreeSet<IpAddr>,
     leaving_since: Option<Instant>,
 }
 
@@ -35,6 +39,7 @@ impl Sandbox {
 
             listeners: None,
             written: None,
+            addresses: BTreeSet::new(),
             leaving_since: None,
         }
     }
@@ -65,16 +70,19 @@ impl Sandbox {
         key: &ProbeKey,
     ) -> io::Result<()> {
         self.leaving_since.take_if(|_| config.member.is_some());
-        if self
-            .written
-            .as_ref()
-            .is_some_and(|(_, written)| written == config)
-        {
+
+        // A pod can add an address later. Until the rules have it, they drop its connections.
+        let addresses = match config.member {
+            Some(_) => self.network.addresses()?,
+            None => BTreeSet::new(),
+        };
+        let is_written = self.written.as_ref().is_some_and(|(_, it)| it == config);
+        if is_written && addresses == self.addresses {
             return Ok(());
         }
 
         let rules = if config.member.is_some() {
-            self.join(node, config, key)?
+            self.join(node, config, key, &addresses)?
         } else {
             self.leave(config)
         };
@@ -95,6 +103,7 @@ impl Sandbox {
         }
 
         self.written = Some((rules, Arc::clone(config)));
+        self.addresses = addresses;
         Ok(())
     }
 
@@ -104,6 +113,7 @@ impl Sandbox {
         node: &Arc<Node>,
         config: &PodConfig,
         key: &ProbeKey,
+        addresses: &BTreeSet<IpAddr>,
     ) -> io::Result<Option<String>> {
         let pod = node.pods.borrow().get(&config.network.uid).cloned();
         let Some(pod) = pod.filter(|pod| pod.identity.get().is_some()) else {
@@ -135,6 +145,7 @@ impl Sandbox {
         let probe_ports = &config.network.probe_ports;
         Ok(Some(rules::redirect(&Redirection {
             options: &options,
+            local_addresses: LocalAddresses::Listed(addresses),
             inbound_port: listeners.inbound_port,
             outbound_port: listeners.outbound_port,
             probe_secret: Some(key.secret(config)),

@@ -1,10 +1,11 @@
 //! Tests whether the kernel can redirect connections, in a network namespace without a pod.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::time::Duration;
 
-use agent_inject::ambient::rules::{self, ProbeSecret, Redirection, TO_PEER};
+use agent_inject::ambient::rules::{self, LocalAddresses, ProbeSecret, Redirection, TO_PEER};
 use agent_inject::options::PodOptions;
 use federation_kit::netns::Network;
 use socket2::{Domain, SockRef, Socket, Type};
@@ -20,6 +21,7 @@ pub(crate) fn run() -> Result<(), String> {
     let secret = ProbeSecret(1, 1);
     let of_pod = rules::redirect(&Redirection {
         options: &PodOptions::default(),
+        local_addresses: LocalAddresses::Listed(&BTreeSet::new()),
         inbound_port: PORT,
         outbound_port: PORT,
         probe_secret: Some(secret),
@@ -68,19 +70,64 @@ fn redirect() -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use federation_testkit::namespace::in_namespaces_with_packet_edits;
+    use std::net::{IpAddr, TcpStream};
+
+    use federation_testkit::namespace::{in_namespaces, in_namespaces_with_packet_edits, shell};
 
     use super::*;
+
+    /// A pod at `.2` and `::2` that routes nothing, and its client.
+    const TWO_NAMESPACES: &str = "
+        mount -t tmpfs none /run; ip netns add client
+        ip link add pod type veth peer name eth0 netns client
+        ip address add 192.0.2.2/24 dev pod; ip address add 2001:db8::2/64 dev pod nodad
+        ip link set pod up
+        client() { ip -n client \"$@\"; }
+        client address add 192.0.2.1/24 dev eth0; client address add 2001:db8::1/64 dev eth0 nodad
+        client link set eth0 up
+        client route add default via 192.0.2.2; client -6 route add default via 2001:db8::2";
+
+    #[test]
+    fn rules_redirect_only_connections_to_the_addresses_of_the_pod() {
+        in_namespaces(|| {
+            shell(TWO_NAMESPACES);
+            let pod = Network::at("/proc/self/ns/net".into()).unwrap();
+            let client = Network::at("/run/netns/client".into()).unwrap();
+            let _proxy = TcpListener::bind((Ipv6Addr::UNSPECIFIED, PORT)).unwrap();
+
+            let rules = rules::redirect(&Redirection {
+                options: &PodOptions::default(),
+                local_addresses: LocalAddresses::Listed(&pod.addresses().unwrap()),
+                inbound_port: PORT,
+                outbound_port: PORT,
+                probe_secret: None,
+                probe_ports: &BTreeSet::new(),
+            });
+            pod.nft(&rules).unwrap();
+
+            // Only the proxy listens, so a connection to port 80 succeeds only if it is redirected.
+            let connect = |address: &str, timeout| {
+                let address = SocketAddr::new(address.parse::<IpAddr>().unwrap(), 80);
+                client.enter(|| TcpStream::connect_timeout(&address, timeout))
+            };
+            for (own, other) in [
+                ("192.0.2.2", "198.51.100.1"),
+                ("2001:db8::2", "2001:db8:1::1"),
+            ] {
+                connect(own, Duration::from_secs(60)).unwrap();
+                connect(other, Duration::from_millis(300)).unwrap_err();
+            }
+        });
+    }
 
     #[test]
     fn self_test_fails_if_the_kernel_rejects_or_ignores_the_rules() {
         in_namespaces_with_packet_edits(|| {
             assert_eq!(run(), Ok(()));
 
-            let rejected =
-                test("add rule inet missing chain fib daddr type local return").unwrap_err();
+            let rejected = test("add rule inet missing chain ct state new return").unwrap_err();
             assert!(
-                rejected.contains("fib daddr") && rejected.contains("use a node image"),
+                rejected.contains("missing chain") && rejected.contains("use a node image"),
                 "{rejected}"
             );
 

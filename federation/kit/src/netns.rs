@@ -1,8 +1,9 @@
 //! The network namespaces of pods.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Write};
+use std::net::IpAddr;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::{MetadataExt, chroot};
 use std::path::{Path, PathBuf};
@@ -10,6 +11,7 @@ use std::process::{Command, Output, Stdio};
 use std::sync::OnceLock;
 use std::thread;
 
+use nix::ifaddrs::getifaddrs;
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 
@@ -63,7 +65,7 @@ impl Network {
             let first: Vec<_> = error.lines().take(2).map(str::trim).collect();
             format!(
                 "the kernel rejects the rules ({}); use a node image with nftables for the family inet, including \
-                 its modules ct, fib, nat, redir and reject",
+                 its modules ct, nat, redir and reject",
                 first.join(": ")
             )
         })?;
@@ -124,6 +126,21 @@ impl Network {
         setns(&self.file, CloneFlags::CLONE_NEWNET)?;
         let _restore = Restore(own);
         work()
+    }
+
+    /// The addresses of all its interfaces.
+    ///
+    /// # Errors
+    /// Without the capability `SYS_ADMIN`.
+    pub fn addresses(&self) -> io::Result<BTreeSet<IpAddr>> {
+        let interfaces = self.enter(|| Ok(getifaddrs()?))?;
+
+        let mut addresses = BTreeSet::new();
+        for address in interfaces.filter_map(|interface| interface.address) {
+            addresses.extend(address.as_sockaddr_in().map(|it| IpAddr::from(it.ip())));
+            addresses.extend(address.as_sockaddr_in6().map(|it| IpAddr::from(it.ip())));
+        }
+        Ok(addresses)
     }
 
     /// Runs `nft` in this namespace.

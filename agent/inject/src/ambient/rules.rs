@@ -40,11 +40,43 @@ const ONLY_SYN: &str =
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct ProbeSecret(pub u32, pub u16);
 
+/// The destinations of incoming connections that are redirected. A pod or machine that routes for
+/// others, as with containers of its own, also receives connections to other addresses.
+#[derive(Debug, Clone, Copy)]
+pub enum LocalAddresses<'a> {
+    /// The addresses of a pod's interfaces. Loopback and link-local addresses are implied.
+    Listed(&'a BTreeSet<IpAddr>),
+    /// Whatever the routing table says, so that the stored rules of a machine fit after a reboot. It
+    /// needs `CONFIG_NFT_FIB_INET`, which the node images of AKS, GKE and Docker Desktop lack.
+    Routed,
+}
+
+impl LocalAddresses<'_> {
+    /// The rules that leave the chain for all other destinations.
+    fn skip_others(self) -> String {
+        let Self::Listed(addresses) = self else {
+            return "    fib daddr type != local return\n".to_owned();
+        };
+
+        let mut ipv4 = "127.0.0.0/8".to_owned();
+        let mut ipv6 = "::1, fe80::/10".to_owned();
+        for address in addresses.iter().filter(|address| !address.is_loopback()) {
+            match address {
+                IpAddr::V4(address) => ipv4 += &format!(", {address}"),
+                IpAddr::V6(address) if address.is_unicast_link_local() => {}
+                IpAddr::V6(address) => ipv6 += &format!(", {address}"),
+            }
+        }
+        format!("    ip daddr != {{ {ipv4} }} return\n    ip6 daddr != {{ {ipv6} }} return\n")
+    }
+}
+
 /// What the rules of an ambient pod depend on.
 #[derive(Debug)]
 pub struct Redirection<'a> {
     /// What its annotations exclude.
     pub options: &'a PodOptions,
+    pub local_addresses: LocalAddresses<'a>,
     /// The listener for incoming connections.
     pub inbound_port: u16,
     /// The listener for outgoing connections.
@@ -105,13 +137,13 @@ fn refusals(redirection: &Redirection<'_>) -> String {
   chain inbound_refusals {{
     type filter hook prerouting priority -110
     iifname \"lo\" return
-    fib daddr type != local return
-{}{refuse}  }}
+{}{}{refuse}  }}
   chain outbound_refusals {{
     type filter hook output priority -110
     meta skuid 0 meta mark {SWAPPED} return
 {}{refuse}  }}
 ",
+        redirection.local_addresses.skip_others(),
         redirection.inbound_exceptions(),
         redirection.outbound_exceptions()
     )
@@ -158,14 +190,14 @@ fn chains(redirection: &Redirection<'_>) -> String {
         outbound_port,
         ..
     } = redirection;
+    let not_local = redirection.local_addresses.skip_others();
     let inbound = redirection.inbound_exceptions();
     let outbound = redirection.outbound_exceptions();
 
     format!(
         "  chain inbound {{
     type nat hook prerouting priority -100
-    fib daddr type != local return
-{inbound}    meta l4proto tcp redirect to :{inbound_port}
+{not_local}{inbound}    meta l4proto tcp redirect to :{inbound_port}
   }}
   chain outbound {{
     type nat hook output priority -100
