@@ -5,8 +5,8 @@ set -e
 trap 'poweroff -f' EXIT
 
 # The kernel loads its modules with /sbin/modprobe.
-busybox mkdir -p /sbin /usr/bin /usr/sbin /host
-busybox --install -s
+/bin/busybox mkdir -p /sbin /usr/bin /usr/sbin /host
+/bin/busybox --install -s
 echo
 uname -sr
 modprobe -a virtio_pci 9pnet_virtio 9p

@@ -51,5 +51,5 @@ TESTS
 
 timeout 900 qemu-system-x86_64 -m 1024 -cpu max -nic none -nographic -no-reboot -kernel "$kernel/vmlinuz" -initrd "$work/initrd" \
     -append 'console=ttyS0 quiet panic=-1' -virtfs local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap \
-    </dev/null | tr -d '\r' | sed -n '/^Linux /,$p' | tee "$work/output"
+    </dev/null | tr -cd '[:print:]\n' | tee "$work/output"
 grep -q '^all tests passed' "$work/output" || fail "the tests failed on $package"

@@ -72,6 +72,7 @@ fn redirect() -> io::Result<()> {
 mod tests {
     use std::net::{IpAddr, TcpStream};
 
+    use agent_data_plane::sidecars::PortSet;
     use federation_testkit::namespace::{in_namespaces, in_namespaces_with_packet_edits, shell};
 
     use super::*;
@@ -96,7 +97,10 @@ mod tests {
             let _proxy = TcpListener::bind((Ipv6Addr::UNSPECIFIED, PORT)).unwrap();
 
             let rules = rules::redirect(&Redirection {
-                options: &PodOptions::default(),
+                options: &PodOptions {
+                    inbound_ports: PortSet::all(),
+                    ..PodOptions::default()
+                },
                 local_addresses: LocalAddresses::Listed(&pod.addresses().unwrap()),
                 inbound_port: PORT,
                 outbound_port: PORT,

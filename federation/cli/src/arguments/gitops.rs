@@ -18,6 +18,7 @@ Example:
 
 /// Subcommands of `gitops`.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+#[command(after_help = INIT_EXAMPLE)]
 pub enum GitopsCommand {
     /// Write a repository for a new clusterset, and the Secrets of its clusters.
     ///
