@@ -14,7 +14,7 @@ use crate::kubectl::Cluster;
 use crate::setup::offline_root;
 use crate::setup::sealed_ca::{self, ClustersetCa};
 use crate::setup::target::TargetCluster;
-use crate::verbs::ca::{self, OutputDir};
+use crate::verbs::ca::{self, INTERMEDIATE_DAYS, Intermediate, OutputDir};
 
 const OPERATOR_DAYS: u64 = 365;
 
@@ -124,21 +124,21 @@ impl Credentials {
         self.identity.as_deref()
     }
 
-    /// Without the key of the CA, the server needs cert-manager or an existing Secret.
+    /// The server gets its CA from cert-manager, from an existing Secret, or from a key that can sign.
     pub(super) async fn check_server_gets_ca(
         &self,
         target: &TargetCluster<'_>,
     ) -> Result<(), Failure> {
         let ca = &target.values.server.ca;
-        if self.identity.is_none() || !ca.issuer_ref.is_empty() {
+        let existing = target.cluster.get(&["secret", &ca.secret]).await?;
+        if !ca.issuer_ref.is_empty() || !existing.is_empty() {
             return Ok(());
         }
-        if !target
-            .cluster
-            .get(&["secret", &ca.secret])
-            .await?
-            .is_empty()
-        {
+
+        if let Some(directory) = &self.offline_root {
+            return Intermediate::issue(self.clusterset(), directory, INTERMEDIATE_DAYS).map(drop);
+        }
+        if self.identity.is_none() {
             return Ok(());
         }
 
