@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use agent_ambient::PodConfig;
@@ -20,6 +20,18 @@ use crate::state::Node;
 /// of the change in this time.
 const LEAVE_DELAY: Duration = Duration::from_secs(10);
 
+/// Whether the rules can ask the routing table for the addresses of a pod.
+static HAS_ROUTE_LOOKUP: LazyLock<bool> =
+    LazyLock::new(|| Network::with_rules(&rules::route_lookup_test()).is_ok());
+
+/// The addresses that the rules of a pod must list; `None` if they can ask the routing table.
+pub(crate) fn addresses_to_list(network: &Network) -> io::Result<Option<BTreeSet<IpAddr>>> {
+    if *HAS_ROUTE_LOOKUP {
+        return Ok(None);
+    }
+    network.addresses().map(Some)
+}
+
 #[derive(Debug)]
 pub(crate) struct Sandbox {
     network: Arc<Network>,
@@ -27,8 +39,8 @@ pub(crate) struct Sandbox {
     listeners: Option<Listeners>,
     /// The last rules that this process wrote, and the configuration that they are for.
     written: Option<(String, Arc<PodConfig>)>,
-    /// The addresses of the pod in those rules.
-    addresses: BTreeSet<IpAddr>,
+    /// The addresses that those rules list.
+    addresses: Option<BTreeSet<IpAddr>>,
     leaving_since: Option<Instant>,
 }
 
@@ -39,7 +51,7 @@ impl Sandbox {
 
             listeners: None,
             written: None,
-            addresses: BTreeSet::new(),
+            addresses: None,
             leaving_since: None,
         }
     }
@@ -71,10 +83,10 @@ impl Sandbox {
     ) -> io::Result<()> {
         self.leaving_since.take_if(|_| config.member.is_some());
 
-        // A pod can add an address later. Until the rules have it, they drop its connections.
+        // A pod can add an address later. Until the list has it, they drop its connections.
         let addresses = match config.member {
-            Some(_) => self.network.addresses()?,
-            None => BTreeSet::new(),
+            Some(_) => addresses_to_list(&self.network)?,
+            None => None,
         };
         let is_written = self.written.as_ref().is_some_and(|(_, it)| it == config);
         if is_written && addresses == self.addresses {
@@ -82,7 +94,7 @@ impl Sandbox {
         }
 
         let rules = if config.member.is_some() {
-            self.join(node, config, key, &addresses)?
+            self.join(node, config, key, addresses.as_ref())?
         } else {
             self.leave(config)
         };
@@ -113,7 +125,7 @@ impl Sandbox {
         node: &Arc<Node>,
         config: &PodConfig,
         key: &ProbeKey,
-        addresses: &BTreeSet<IpAddr>,
+        addresses: Option<&BTreeSet<IpAddr>>,
     ) -> io::Result<Option<String>> {
         let pod = node.pods.borrow().get(&config.network.uid).cloned();
         let Some(pod) = pod.filter(|pod| pod.identity.get().is_some()) else {
@@ -145,7 +157,7 @@ impl Sandbox {
         let probe_ports = &config.network.probe_ports;
         Ok(Some(rules::redirect(&Redirection {
             options: &options,
-            local_addresses: LocalAddresses::Listed(addresses),
+            local_addresses: addresses.map_or(LocalAddresses::Routed, LocalAddresses::Listed),
             inbound_port: listeners.inbound_port,
             outbound_port: listeners.outbound_port,
             probe_secret: Some(key.secret(config)),

@@ -76,13 +76,14 @@ mod tests {
     use federation_testkit::namespace::{in_namespaces, in_namespaces_with_packet_edits, shell};
 
     use super::*;
+    use crate::sandbox::addresses_to_list;
 
     /// A pod at `.2` and `::2` that routes nothing, and its client.
     const TWO_NAMESPACES: &str = "
         mount -t tmpfs none /run; ip netns add client
         ip link add pod type veth peer name eth0 netns client
         ip address add 192.0.2.2/24 dev pod; ip address add 2001:db8::2/64 dev pod nodad
-        ip link set pod up
+        ip link set pod up; ip link set lo up; ip route add local 203.0.113.0/24 dev lo
         client() { ip -n client \"$@\"; }
         client address add 192.0.2.1/24 dev eth0; client address add 2001:db8::1/64 dev eth0 nodad
         client link set eth0 up
@@ -96,30 +97,43 @@ mod tests {
             let client = Network::at("/run/netns/client".into()).unwrap();
             let _proxy = TcpListener::bind((Ipv6Addr::UNSPECIFIED, PORT)).unwrap();
 
-            let rules = rules::redirect(&Redirection {
-                options: &PodOptions {
-                    inbound_ports: PortSet::all(),
-                    ..PodOptions::default()
-                },
-                local_addresses: LocalAddresses::Listed(&pod.addresses().unwrap()),
-                inbound_port: PORT,
-                outbound_port: PORT,
-                probe_secret: None,
-                probe_ports: &BTreeSet::new(),
-            });
-            pod.nft(&rules).unwrap();
+            let load = |local_addresses| {
+                let rules = rules::redirect(&Redirection {
+                    options: &PodOptions {
+                        inbound_ports: PortSet::all(),
+                        ..PodOptions::default()
+                    },
+                    local_addresses,
+                    inbound_port: PORT,
+                    outbound_port: PORT,
+                    probe_secret: None,
+                    probe_ports: &BTreeSet::new(),
+                });
+                pod.nft(&rules)
+            };
 
             // Only the proxy listens, so a connection to port 80 succeeds only if it is redirected.
             let connect = |address: &str, timeout| {
                 let address = SocketAddr::new(address.parse::<IpAddr>().unwrap(), 80);
                 client.enter(|| TcpStream::connect_timeout(&address, timeout))
             };
-            for (own, other) in [
-                ("192.0.2.2", "198.51.100.1"),
-                ("2001:db8::2", "2001:db8:1::1"),
-            ] {
-                connect(own, Duration::from_secs(60)).unwrap();
-                connect(other, Duration::from_millis(300)).unwrap_err();
+            let expect_redirected = |addresses: &[&str]| {
+                for own in addresses {
+                    connect(own, Duration::from_secs(60)).unwrap();
+                }
+                for other in ["198.51.100.1", "2001:db8:1::1"] {
+                    connect(other, Duration::from_millis(300)).unwrap_err();
+                }
+            };
+
+            let addresses = pod.addresses().unwrap();
+            load(LocalAddresses::Listed(&addresses)).unwrap();
+            expect_redirected(&["192.0.2.2", "2001:db8::2"]);
+
+            let has_route_lookup = load(LocalAddresses::Routed).is_ok();
+            assert_eq!(addresses_to_list(&pod).unwrap().is_none(), has_route_lookup);
+            if has_route_lookup {
+                expect_redirected(&["192.0.2.2", "2001:db8::2", "203.0.113.7"]);
             }
         });
     }

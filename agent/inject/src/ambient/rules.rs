@@ -44,10 +44,11 @@ pub struct ProbeSecret(pub u32, pub u16);
 /// others, as with containers of its own, also receives connections to other addresses.
 #[derive(Debug, Clone, Copy)]
 pub enum LocalAddresses<'a> {
-    /// The addresses of a pod's interfaces. Loopback and link-local addresses are implied.
+    /// The addresses of a pod's interfaces. Loopback and link-local addresses are implied. The
+    /// rules drop connections that arrive through a route of the type `local`.
     Listed(&'a BTreeSet<IpAddr>),
-    /// Whatever the routing table says, so that the stored rules of a machine fit after a reboot. It
-    /// needs `CONFIG_NFT_FIB_INET`, which the node images of AKS, GKE and Docker Desktop lack.
+    /// The local routes of the routing table, including later ones. It needs `CONFIG_NFT_FIB_INET`,
+    /// which the node images of AKS, GKE and Docker Desktop lack.
     Routed,
 }
 
@@ -69,6 +70,14 @@ impl LocalAddresses<'_> {
         }
         format!("    ip daddr != {{ {ipv4} }} return\n    ip6 daddr != {{ {ipv6} }} return\n")
     }
+}
+
+/// Rules that load only if the kernel supports [`LocalAddresses::Routed`].
+pub fn route_lookup_test() -> String {
+    pod_table(&format!(
+        "  chain inbound {{\n    type filter hook prerouting priority 0\n{}  }}\n",
+        LocalAddresses::Routed.skip_others()
+    ))
 }
 
 /// What the rules of an ambient pod depend on.
