@@ -169,10 +169,9 @@ pub enum Rejection {
         cluster: ClusterId,
         namespace: Namespace,
     },
-    /// A list exceeds its limit.
     #[error(
-        "a removal or revocation has ended this credential of {cluster}; declare a new one: isthmus gitops credential \
-         --cluster {cluster}"
+        "a removal or revocation has ended this credential of {cluster}; declare a new one: isthmus gitops secrets \
+         --cluster {cluster} --force"
     )]
     CredentialEnded { cluster: ClusterId },
     #[error(
@@ -190,6 +189,7 @@ pub enum Rejection {
         cluster: ClusterId,
         service: ServiceId,
     },
+    /// A list exceeds its limit.
     #[error("{what}: {given} given, at most {max} allowed")]
     TooMany {
         /// The name of the list.

@@ -39,7 +39,7 @@ impl State {
             .is_some_and(|it| self.declared.has_ended(&it))
         {
             let text = "a removal or revocation has ended its credential; declare `removed: true`, \
-                        or a new credential from isthmus gitops credential";
+                        or a new credential from isthmus gitops secrets";
             return Some(text.to_owned());
         }
 
