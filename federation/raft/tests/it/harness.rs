@@ -19,6 +19,7 @@ use federation_raft::{
     Clock, DiskSpace, Member, Metrics, Node, NodeConfig, PeerListener, StartError, StoreError,
     Timing,
 };
+use federation_testkit::addresses::unused_address;
 use federation_testkit::disks::Volume;
 use federation_testkit::eventually;
 use federation_trust::authorize::AllowAll;
@@ -213,7 +214,9 @@ impl Group {
     }
 
     async fn listen(&mut self, id: ServerId) -> PeerListener {
-        let listener = self.bind(id, "127.0.0.1:0".parse().unwrap()).await;
+        // On a shared address, another test could take the port while this server is stopped.
+        let address = SocketAddr::new(unused_address(), 0);
+        let listener = self.bind(id, address).await;
         let raft = listener.local_addr().to_string();
         self.members.insert(
             id,
