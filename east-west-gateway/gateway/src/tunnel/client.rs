@@ -6,6 +6,8 @@ mod pool;
 mod session;
 
 use std::io;
+use std::mem::{replace, take};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +18,7 @@ use federation_trust::verify::VerifiedPeer;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use http::StatusCode;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use self::mover::ClientMover;
 pub use self::pool::{Pool, PoolContext, PoolStatus};
@@ -56,7 +58,8 @@ impl Pool {
     }
 
     /// A connection without a response has sent no data. So it can try another session when its
-    /// session ends or stalls.
+    /// session ends or stalls. It also tries one other gateway behind the address if its gateway is
+    /// slow or reaches no endpoint, as on a node that is cut off from the pod network.
     async fn try_sessions(
         self: &Arc<Self>,
         target: MtlsTarget<'_>,
@@ -67,6 +70,10 @@ impl Pool {
         let mut latest: Option<Arc<Session>> = None;
         let mut has_new_session_failed = false;
 
+        let mut may_try_other_gateway = true;
+        // Other addresses get their turn after one attempt delay, and so come first.
+        let mut slow = pin!(sleep(self.path.timing().attempt_delay().saturating_mul(2)));
+
         loop {
             let next = async {
                 if let Some(session) = &latest {
@@ -75,41 +82,53 @@ impl Pool {
                 self.checkout(target).await
             };
 
-            tokio::select! {
+            let (session, lease) = tokio::select! {
                 biased;
-                Some((session, result)) = attempts.next() => {
-                    let session: Arc<Session> = session;
-                    let error = match result {
-                        Ok(stream) => {
+                Some((session, result)) = attempts.next() => match result {
+                    Ok(stream) => {
+                        let session: Arc<Session> = session;
+                        let is_unreachable = matches!(stream, Err(NotOpened::Unreachable));
+
+                        if is_unreachable && !attempts.is_empty() {
+                            continue;
+                        } else if is_unreachable
+                            && take(&mut may_try_other_gateway)
+                            && let Some(other) = self.checkout_other_gateway(target, &session)
+                        {
+                            other
+                        } else {
                             self.add_spares(target);
                             return Ok(Opened::Stream(stream, session.server.clone()));
                         }
-                        Err(error) => DialError::Connect(io::Error::other::<h2::Error>(error)),
-                    };
-
-                    self.remove(&session);
-
-                    // All earlier sessions can have ended together, and a new one can have met a
-                    // gateway that drains.
-                    if session.began_at >= started {
-                        if has_new_session_failed {
-                            return Err(error);
-                        }
-                        has_new_session_failed = true;
                     }
+                    Err(error) => {
+                        self.remove(&session);
 
-                    latest.take_if(|latest| Arc::ptr_eq(latest, &session));
-                }
-                next = next => {
-                    let Some((session, lease)) = next? else {
-                        return Box::pin(self.connect_single(target)).await;
-                    };
+                        // All earlier sessions can have ended together, and a new one can have met
+                        // a gateway that drains.
+                        if session.began_at >= started && replace(&mut has_new_session_failed, true) {
+                            return Err(DialError::Connect(io::Error::other::<h2::Error>(error)));
+                        }
 
-                    latest = Some(Arc::clone(&session));
-                    let attempt = self.connect(Arc::clone(&session), lease, request);
-                    attempts.push(attempt.map(|result| (session, result)));
+                        latest.take_if(|latest| Arc::ptr_eq(latest, &session));
+                        continue;
+                    }
+                },
+                next = next => match next? {
+                    Some(next) => next,
+                    None => return Box::pin(self.connect_single(target)).await,
+                },
+                () = &mut slow, if may_try_other_gateway && latest.is_some() => {
+                    may_try_other_gateway = false;
+                    let other = latest.as_ref().and_then(|it| self.checkout_other_gateway(target, it));
+                    let Some(other) = other else { continue };
+                    other
                 }
-            }
+            };
+
+            latest = Some(Arc::clone(&session));
+            let attempt = self.connect(Arc::clone(&session), lease, request);
+            attempts.push(attempt.map(|result| (session, result)));
         }
     }
 

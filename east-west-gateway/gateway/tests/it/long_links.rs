@@ -11,12 +11,12 @@ use rand::rngs::StdRng;
 use rand::{RngCore, SeedableRng};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 
 use crate::backends::{self, Backend};
 use crate::balancer::Balancer;
-use crate::fixture::{DEADLINE, TestPki, outbound, port, through_gateway};
+use crate::fixture::{DEADLINE, TestPki, outbound, port, route, through_gateway};
 use crate::sessions::{Running, start, west};
 use federation_testkit::addresses::unused_address;
 
@@ -26,6 +26,7 @@ struct Clusters {
     west: Vec<Running>,
     balancer: Balancer,
     import: SocketAddr,
+    pki: TestPki,
     _backend: Backend,
 }
 
@@ -56,6 +57,7 @@ impl Clusters {
             west,
             balancer,
             import: (vip, 18_080).into(),
+            pki,
             _backend: backend,
         }
     }
@@ -169,4 +171,37 @@ async fn connection_without_another_target_outlasts_an_outage() {
         .await;
     clusters.balancer.freeze(|_| false);
     echo(&mut stream, 4).await.unwrap();
+}
+
+#[tokio::test]
+async fn connection_tries_another_gateway_if_its_gateway_reaches_no_endpoint() {
+    let clusters = Clusters::start(2).await;
+    clusters.connect().await;
+    clusters
+        .wait_for("/links/0/sessions/gateways", |gateways| gateways == 2)
+        .await;
+
+    // A socket that does not listen refuses connections. A full backlog drops them.
+    let [refusing, dropping] = [(); 2].map(|()| {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        socket
+    });
+    let dropping = dropping.listen(0).unwrap();
+    let _backlog = TcpStream::connect(dropping.local_addr().unwrap())
+        .await
+        .unwrap();
+
+    for (version, endpoint) in [("v2", refusing.local_addr()), ("v3", dropping.local_addr())] {
+        let mut config = clusters.pki.config("west");
+        let unreachable = route(&["*"], false, &[endpoint.unwrap()]);
+        config.ingress.insert(port("demo/echo", 80), unreachable);
+        clusters.west[0].agent.send_config(version, &config);
+        clusters.west[0].gateway.wait_applied(version).await;
+
+        // The gateways take turns.
+        for _ in 0..4 {
+            clusters.connect().await;
+        }
+    }
 }

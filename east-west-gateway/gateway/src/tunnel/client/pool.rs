@@ -9,7 +9,7 @@ use std::time::Duration;
 use east_west_gateway_data_path::dial::{Credentials, DialError, MtlsTarget};
 use east_west_gateway_data_path::link::PeerPath;
 use east_west_gateway_data_path::tunnel::{Lease, WindowBudget};
-use east_west_gateway_route::session::placement::{self, Candidate};
+use east_west_gateway_route::session::placement::{self, Candidate, GatewayId};
 use federation_kit::tasks::Tasks;
 use federation_trust::{SharedBundles, SharedIdentity};
 use prometheus_client::metrics::counter::Counter;
@@ -23,6 +23,9 @@ use super::session::Session;
 /// An empty session of this age is replaced. After a lost PING, TCP would skip the slow start of
 /// its next connection. The new session can also reach a gateway that is new behind the address.
 const MAX_EMPTY_AGE: Duration = Duration::from_secs(30);
+
+/// A pool of this size does not look for another gateway.
+const MAX_SEARCHING_SESSIONS: usize = 16;
 
 /// What all pools of a gateway share.
 #[derive(Debug)]
@@ -192,6 +195,25 @@ impl Pool {
         ))
     }
 
+    /// A session that ends at another gateway than `tried`, if the pool has one. Otherwise, the
+    /// pool looks for such a gateway, for later connections.
+    pub(super) fn checkout_other_gateway(
+        self: &Arc<Self>,
+        target: MtlsTarget<'_>,
+        tried: &Session,
+    ) -> Option<(Arc<Session>, Lease)> {
+        let mut state = self.lock();
+        let Some(session) = self.place(&mut state, target, Some(tried.gateway)) else {
+            if state.sessions.len() < MAX_SEARCHING_SESSIONS {
+                self.dial_spares(&mut state, 1);
+            }
+            return None;
+        };
+
+        let lease = session.load.lease();
+        Some((session, lease))
+    }
+
     fn is_crowded(&self) -> bool {
         let state = self.lock();
         self.path.timing().needs_own_sessions()
@@ -201,18 +223,30 @@ impl Pool {
 
     fn try_checkout(&self, target: MtlsTarget<'_>) -> Poll<Option<(Arc<Session>, Lease)>> {
         let mut state = self.lock();
-        match self.place(&mut state, target) {
+        match self.place(&mut state, target, None) {
             Some(session) => Poll::Ready(Some((Arc::clone(&session), session.load.lease()))),
             None if state.dials.lacks_sessions() => Poll::Ready(None),
             None => Poll::Pending,
         }
     }
 
-    fn place(&self, state: &mut PoolState, target: MtlsTarget<'_>) -> Option<Arc<Session>> {
-        state.turn = state.turn.wrapping_add(1);
+    fn place(
+        &self,
+        state: &mut PoolState,
+        target: MtlsTarget<'_>,
+        avoided: Option<GatewayId>,
+    ) -> Option<Arc<Session>> {
+        // A second attempt takes no turn. Otherwise, each connection would begin at the same gateway.
+        if avoided.is_none() {
+            state.turn = state.turn.wrapping_add(1);
+        }
 
         loop {
-            let (sessions, candidates) = state.candidates();
+            let (sessions, mut candidates) = state.candidates();
+            for candidate in &mut candidates {
+                candidate.is_stalled |= Some(candidate.gateway) == avoided;
+            }
+
             let index = placement::place(
                 &candidates,
                 self.path.timing().needs_own_sessions(),
