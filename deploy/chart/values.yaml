@@ -64,6 +64,9 @@ imports:
   # Whether local clients connect directly to the local pods of all exports. Otherwise, only if a NetworkPolicy can select the pods.
   # Set it if you use the policies of a CNI, such as CiliumNetworkPolicy.
   direct: false
+  # Whether pods without a proxy follow the trafficDistribution of an import. auto: true for a new installation, and false after an upgrade
+  # or with compatibilityVersion.
+  preferZone: auto
   # The namespaces that the agent creates if another cluster exports a service of them, such as [shop, "team-*"]. It never deletes them.
   createNamespaces: []
 
@@ -370,8 +373,11 @@ gateway:
     loadBalancerSourceRanges: []
     # Local keeps the addresses of clients, so that each has its own share of the limits. Empty or Cluster: clients appear as the nodes.
     externalTrafficPolicy: ""
+  # Seconds that a rollout waits after a new gateway is ready, before it stops an old one. Set it to the time that the load balancer needs
+  # to register a pod.
+  minReadySeconds: 0
   # Seconds that a stopping gateway still accepts connections, while the agent removes it from the EndpointSlices of all imports.
-  # That takes about a second for 300 imports.
+  # That takes about a second for 300 imports. A load balancer must also deregister the pod in this time.
   preStopSeconds: 10
   # Seconds that a stopping gateway waits for its connections to end. Below 20, requests of sidecars can fail.
   drainSeconds: 30

@@ -78,6 +78,10 @@ spec:
   {{- if not $autoscaling.enabled }}
   replicas: {{ .Values.gateway.replicas }}
   {{- end }}
+  {{- with dig "minReadySeconds" 0 .Values.gateway | int }}
+  minReadySeconds: {{ . }}
+  progressDeadlineSeconds: {{ add . 600 }}
+  {{- end }}
   strategy:
     type: RollingUpdate
     rollingUpdate: {maxUnavailable: 0, maxSurge: 1}

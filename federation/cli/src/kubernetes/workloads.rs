@@ -13,6 +13,7 @@ pub(crate) type Workload = Object<WorkloadSpec, WorkloadStatus>;
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct WorkloadSpec {
     pub(crate) replicas: Option<u64>,
+    pub(crate) min_ready_seconds: u64,
     pub(crate) template: Pod,
     pub(crate) volume_claim_templates: Vec<Object>,
 }

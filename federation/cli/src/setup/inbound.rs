@@ -121,6 +121,26 @@ async fn detect(
                     .iter()
                     .any(|service| may_be_starting(service, facts));
 
+                // Its targets can need longer than any timeout. Without the load balancer, the next
+                // attempt would start from the beginning.
+                if is_slow
+                    && services
+                        .iter()
+                        .any(|it| !it.balancer_addresses().is_empty())
+                {
+                    if reported != *observed {
+                        progress.step(format_args!(
+                            "{observed}; waiting for the load balancer to register the gateways. If \
+                             other clusters cannot reach its address, use --no-inbound"
+                        ));
+                        reported.clone_from(observed);
+                    }
+
+                    last = observation;
+                    sleep(POLL_INTERVAL).await;
+                    continue;
+                }
+
                 let patience = if is_slow {
                     progress.timeout * 4 / 5
                 } else {

@@ -60,7 +60,7 @@ pub(crate) async fn wait(
             .patience
             .zip(blocked_since)
             .is_some_and(|(patience, since)| since.elapsed() >= patience);
-        if is_hopeless || started.elapsed() >= progress.timeout {
+        if is_hopeless || started.elapsed() >= progress.timeout.saturating_add(obstacle.pauses) {
             return Err(explain(cluster, name, obstacle).await);
         }
 

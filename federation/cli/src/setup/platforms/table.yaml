@@ -47,7 +47,10 @@ platforms:
   - name: eks-ipv6
     base: eks
     detect: [{kind: Cluster, fields: {/versions: "-eks-", /ipv6: "true"}}]
-    values: {listenAddress: "[::]"}
+    values:
+      listenAddress: "[::]"
+      # A load balancer with pods as targets needs up to five minutes to register a pod (aws-load-balancer-controller#1834).
+      gateway: &pods-as-targets {minReadySeconds: 300, preStopSeconds: 180}
     loadBalancer:
       service:
         annotations:
@@ -63,7 +66,7 @@ platforms:
     base: eks
     detect: [{kind: CustomResourceDefinition, name: nodeclasses.eks.amazonaws.com}]
     # Its nodes run Bottlerocket.
-    values: {dns: {coredns: none}, ambient: {cni: {enabled: false}}}
+    values: {dns: {coredns: none}, ambient: {cni: {enabled: false}}, gateway: *pods-as-targets}
     loadBalancer:
       service:
         loadBalancerClass: eks.amazonaws.com/nlb

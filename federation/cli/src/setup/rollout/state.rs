@@ -40,6 +40,8 @@ pub(super) struct Obstacle {
     pub(super) pod_with_log: Option<String>,
     /// How long to wait for it. `None`: until the timeout.
     pub(super) patience: Option<Duration>,
+    /// The time that the rollout spends waiting on purpose. It does not count against the timeout.
+    pub(super) pauses: Duration,
 }
 
 pub(super) fn state(objects: &[Value], until: Until) -> Result<State, Failure> {
@@ -48,7 +50,22 @@ pub(super) fn state(objects: &[Value], until: Until) -> Result<State, Failure> {
     };
 
     let pods: Vec<Pod> = of_kind(objects, "Pod")?;
-    Ok(of_workload(&decode_object(workload)?, &pods, until))
+    let workload = decode_object(workload)?;
+
+    let mut state = of_workload(&workload, &pods, until);
+    if let State::Waiting(obstacle) = &mut state {
+        obstacle.pauses = pauses(&workload);
+    }
+    Ok(state)
+}
+
+/// A Deployment replaces one pod at a time, and waits for `minReadySeconds` after each.
+fn pauses(workload: &Workload) -> Duration {
+    let spec = &workload.spec;
+    Duration::from_secs(
+        spec.min_ready_seconds
+            .saturating_mul(spec.replicas.unwrap_or(1)),
+    )
 }
 
 fn waiting(cause: &str) -> State {
@@ -103,6 +120,12 @@ fn of_workload(workload: &Workload, pods: &[Pod], until: Until) -> State {
                 patience: Some(PATIENCE),
                 ..Obstacle::default()
             }),
+            (None, None) if workload.spec.min_ready_seconds > 0 && !new.is_empty() => {
+                waiting(&format!(
+                    "each new pod gets {} s to register at the load balancer",
+                    workload.spec.min_ready_seconds
+                ))
+            }
             (None, None) => waiting("it has too few new pods"),
         },
     }
@@ -139,15 +162,15 @@ fn obstacle(pod: &Pod) -> Obstacle {
             pod.container().image
         ),
         next: Some(IMAGE_HINT),
-        pod_with_log: None,
         patience: Some(patience),
+        ..Obstacle::default()
     };
 
     let in_log = |cause: &str, patience| Obstacle {
         cause: cause.to_owned(),
-        next: None,
         pod_with_log: Some(pod.name().to_owned()),
         patience,
+        ..Obstacle::default()
     };
 
     match (pod.status.conditions.find("PodScheduled", "False"), reason) {
