@@ -97,7 +97,10 @@ WRITTEN = [
 # Condition types, controller names, a signer, a load balancer class and an API version.
 OTHER_NAMES = {
     "ambient.isthmus.dev/Redirected",
-    *(f"isthmus.dev/{name}" for name in ("Valid", "GlobalHosts", "agent", "login", "mesh", "vip", "v1alpha1")),
+    *(
+        f"isthmus.dev/{name}"
+        for name in ("Valid", "GlobalHosts", "ReachesOtherNodes", "agent", "login", "mesh", "vip", "v1alpha1")
+    ),
 }
 
 

@@ -6,16 +6,19 @@
 //! every change.
 //!
 //! Reading order: `observations` with `load_exchange` → [`follower`] → [`leader`] with
-//! [`followers`] → [`state_backup`] → [`unresponsive`].
+//! [`followers`] → [`state_backup`] → `node_faults` → `spreading`.
 
 pub mod follower;
 pub mod followers;
 pub mod leader;
 mod load_exchange;
+pub(crate) mod node_faults;
 mod observations;
 mod record_exchange;
+pub(crate) mod spreading;
 pub mod state_backup;
-pub mod unresponsive;
+#[cfg(test)]
+mod testing;
 
 use agent_api::replica::leader_client::LeaderClient;
 use agent_xds::rejection::RejectedResources;

@@ -6,6 +6,7 @@ pub(crate) mod failures;
 pub mod kubernetes;
 pub mod replica;
 mod view;
+mod zones;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

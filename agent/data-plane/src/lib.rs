@@ -20,6 +20,7 @@ mod target;
 pub mod testing;
 mod trust;
 pub mod workload_info;
+mod zones;
 
 pub use active_exports::ActiveExports;
 pub use cluster_tag::ClusterTag;
@@ -30,3 +31,4 @@ pub use protocol::{DETECTION_TIME, HTTP_ALPN, HTTP_DETECTION, HTTP_POOL_ALPN, UN
 pub use service_port::{InvalidServicePortId, SNI_PREFIX, ServicePortId, sni};
 pub use target::{DEFAULT_CONNECT_TIMEOUT, EgressListener, ExpectedPeer, Target, TargetGroup, Via};
 pub use trust::{Admission, Denial, Trust};
+pub use zones::GatewayZones;

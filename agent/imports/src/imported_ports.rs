@@ -11,14 +11,10 @@ use federation_model::failover::{RankReason, RankedExporter, Ranking};
 use federation_model::{ServicePort, Traffic, UnixMillis};
 
 use super::context::PlanContext;
-use super::pod_access::LocalPath;
+use super::pod_access::{LocalPath, prefers_zone};
 use super::service::VisibleService;
 use super::targets::Client;
 use super::{remote_endpoints, targets};
-
-/// The values of `trafficDistribution` with which clients prefer their zone. A client has no
-/// endpoints of other clusters on its node.
-const PREFER_ZONE: [&str; 3] = ["PreferClose", "PreferSameZone", "PreferSameNode"];
 
 /// An imported port with its ranked exporters.
 pub(crate) struct RankedPort<'a> {
@@ -108,11 +104,7 @@ impl RankedPort<'_> {
                 .is_some_and(|own| own.role == ExportRole::Active),
             has_failover_policy: ranking.policy.is_some(),
             spills_over: ranking.spills_over(),
-            prefers_zone: service
-                .import
-                .traffic_distribution
-                .as_deref()
-                .is_some_and(|value| PREFER_ZONE.contains(&value)),
+            prefers_zone: prefers_zone(service.import.traffic_distribution.as_deref()),
             impaired: ranking
                 .exporters
                 .iter()

@@ -114,6 +114,7 @@ impl ImportPlanner {
             imports: self.tables.imports.clone(),
             udp_imports: self.tables.udp_imports.clone(),
             listen_ports: config.listen_ports.clone().unwrap_or_default(),
+            gateway_zones: config.pod_access.gateway_zones.clone().unwrap_or_default(),
             drains: drained.drains.clone(),
             withheld_endpoints: drained.withheld_endpoints.clone(),
             active_exports: ActiveExports {

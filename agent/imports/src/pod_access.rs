@@ -10,11 +10,11 @@ use std::net::IpAddr;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use agent_data_plane::ServicePortId;
+use agent_data_plane::{GatewayZones, ServicePortId};
 use agent_ir::ImportedPort;
 use agent_ir::dns::{DnsKind, DnsService};
 use federation_model::export::Protocol;
-use federation_model::{ClusterId, IpFamily, ServiceId, SharedMap};
+use federation_model::{ClusterId, IpFamily, ServiceId, SharedMap, Zone};
 
 /// Maximum length of a DNS label.
 const MAX_LABEL: usize = 63;
@@ -39,6 +39,8 @@ pub struct PodAccess {
     pub mode: AddressMode,
     /// The imports that have a derived Service or a NetworkPolicy.
     pub services: SharedMap<ServiceId, ServiceAccess>,
+    /// `None` if these pods ignore `trafficDistribution`.
+    pub gateway_zones: Option<Arc<GatewayZones>>,
 }
 
 /// How pods reach one import.
@@ -98,6 +100,7 @@ impl PodAccess {
         Self {
             mode: AddressMode::Vip,
             services: services.collect(),
+            gateway_zones: None,
         }
     }
 }
@@ -144,6 +147,8 @@ pub struct DirectEndpoint {
     pub address: IpAddr,
     /// Its DNS label under the name of a headless Service.
     pub hostname: Option<String>,
+    /// Set for a local pod whose node has a zone.
+    pub zone: Option<Zone>,
     /// Its own port for each port of the import that it serves. Empty for a headless import.
     pub ports: BTreeMap<(NonZeroU16, Protocol), NonZeroU16>,
 }
@@ -174,12 +179,21 @@ pub(crate) fn remote_ports<'a>(
     remote
 }
 
+/// Whether a value of `trafficDistribution` prefers the client's zone. A client has no endpoints of
+/// other clusters on its node, so it also does for `PreferSameNode`.
+pub fn prefers_zone(traffic_distribution: Option<&str>) -> bool {
+    matches!(
+        traffic_distribution,
+        Some("PreferClose" | "PreferSameZone" | "PreferSameNode")
+    )
+}
+
 /// The local pods, with the ports for which the local cluster has the first priority.
 pub(crate) fn preferred_pods<'a>(
     local: &ClusterId,
     ports: impl Iterator<Item = (Protocol, &'a (ServicePortId, Arc<ImportedPort>))>,
 ) -> Arc<[DirectEndpoint]> {
-    let mut pods: BTreeMap<IpAddr, BTreeMap<_, _>> = BTreeMap::new();
+    let mut pods: BTreeMap<(IpAddr, Option<&Zone>), BTreeMap<_, _>> = BTreeMap::new();
     for (protocol, (id, import)) in ports {
         let preferred = import
             .by_gateway
@@ -189,15 +203,16 @@ pub(crate) fn preferred_pods<'a>(
 
         for endpoint in preferred.filter(|endpoint| endpoint.cluster == *local) {
             let target = NonZeroU16::new(endpoint.address.port());
-            pods.entry(endpoint.address.ip())
+            pods.entry((endpoint.address.ip(), endpoint.zone.as_ref()))
                 .or_default()
                 .extend(target.map(|port| ((id.port, protocol), port)));
         }
     }
 
     pods.into_iter()
-        .map(|(address, ports)| DirectEndpoint {
+        .map(|((address, zone), ports)| DirectEndpoint {
             address,
+            zone: zone.cloned(),
             hostname: None,
             ports,
         })
@@ -221,6 +236,7 @@ pub(crate) fn headless_endpoints(records: &DnsService) -> Option<Arc<[DirectEndp
         DirectEndpoint {
             address: endpoint.address,
             hostname,
+            zone: None,
             ports: BTreeMap::new(),
         }
     });

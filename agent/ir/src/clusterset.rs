@@ -7,7 +7,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use agent_data_plane::{
-    ActiveExports, CompletedDrain, ExportedPort, GatewayPaths, ServicePortId, Trust,
+    ActiveExports, CompletedDrain, ExportedPort, GatewayPaths, GatewayZones, ServicePortId, Trust,
 };
 use agent_policy::{ClusterDomain, Domain, TrafficPolicy};
 use federation_model::{ClusterId, DrainScope, SharedMap};
@@ -43,6 +43,8 @@ pub struct Clusterset {
     /// The port of the local east-west gateways for each imported port. Empty if they listen on the
     /// VIPs.
     pub listen_ports: Arc<BTreeMap<ServicePortId, NonZeroU16>>,
+    /// Empty unless the gateways keep connections in their zone.
+    pub gateway_zones: Arc<GatewayZones>,
     /// The drains of the local cluster that have reached 0 %.
     pub drains: BTreeMap<DrainScope, CompletedDrain>,
     /// The ready endpoints that a drain has removed from the exported UDP ports.
@@ -99,6 +101,7 @@ impl Clusterset {
             imports: Imports::new(),
             udp_imports: Imports::new(),
             listen_ports: Arc::default(),
+            gateway_zones: Arc::default(),
             drains: BTreeMap::new(),
             withheld_endpoints: BTreeSet::new(),
             active_exports: ActiveExports::default(),

@@ -1,6 +1,8 @@
 //! Encodes the IR as the configuration of east-west gateways. Node proxies get service ports in the
 //! same form.
 
+mod zone;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
 use std::sync::Arc;
@@ -10,11 +12,19 @@ use agent_data_plane::{
 };
 use federation_model::{ClusterId, SharedMap};
 
+use self::zone::ZonePreference;
 use crate::memo::Derived;
 use crate::{Clusterset, Endpoint, Imports, PortEndpoints};
 
-/// The local cluster, and the port of each listener.
-type Settings = (ClusterId, Arc<BTreeMap<ServicePortId, NonZeroU16>>);
+/// What the listeners depend on, besides their imports.
+#[derive(Debug, Clone, PartialEq)]
+struct Settings {
+    local: ClusterId,
+    listen_ports: Arc<BTreeMap<ServicePortId, NonZeroU16>>,
+    /// With it, an import without a port is left out.
+    needs_port: bool,
+    zone: Option<ZonePreference>,
+}
 
 type Listeners = Derived<Imports, ServicePortId, EgressListener, Settings>;
 
@@ -22,6 +32,8 @@ type Listeners = Derived<Imports, ServicePortId, EgressListener, Settings>;
 /// patches cheap.
 #[derive(Debug, Default)]
 pub struct GatewayEncoder {
+    /// The name of the gateway.
+    gateway: String,
     tcp: Listeners,
     udp: Listeners,
     /// Whether the gateways listen on ports that the agent assigns, instead of on the VIPs.
@@ -29,10 +41,11 @@ pub struct GatewayEncoder {
 }
 
 impl GatewayEncoder {
-    /// With `has_assigned_ports`, it leaves out the imports that have no port yet. The gateway
-    /// would listen on their VIPs.
-    pub fn new(has_assigned_ports: bool) -> Self {
+    /// Encodes for the gateway with this name. With `has_assigned_ports`, it leaves out the imports
+    /// that have no port yet. The gateway would listen on their VIPs.
+    pub fn new(gateway: String, has_assigned_ports: bool) -> Self {
         Self {
+            gateway,
             has_assigned_ports,
             ..Self::default()
         }
@@ -40,24 +53,21 @@ impl GatewayEncoder {
 
     /// The complete configuration.
     pub fn encode(&mut self, clusterset: &Clusterset) -> GatewayConfig {
+        let settings = Settings {
+            local: clusterset.trust.cluster.clone(),
+            listen_ports: Arc::clone(&clusterset.listen_ports),
+            needs_port: self.has_assigned_ports,
+            zone: ZonePreference::new(&self.gateway, &clusterset.gateway_zones),
+        };
+
         GatewayConfig {
             trust: Trust::clone(&clusterset.trust),
             peers: clusterset.gateways.clone(),
             paths: clusterset.paths.clone(),
             ingress: clusterset.exports.clone(),
-            egress: listeners(
-                &mut self.tcp,
-                &clusterset.imports,
-                clusterset,
-                self.has_assigned_ports,
-            ),
+            egress: listeners(&mut self.tcp, &clusterset.imports, settings.clone()),
             udp_ingress: clusterset.udp_exports.clone(),
-            udp_egress: listeners(
-                &mut self.udp,
-                &clusterset.udp_imports,
-                clusterset,
-                self.has_assigned_ports,
-            ),
+            udp_egress: listeners(&mut self.udp, &clusterset.udp_imports, settings),
             drains: clusterset.drains.clone(),
             withheld_endpoints: clusterset.withheld_endpoints.clone(),
             active_exports: clusterset.active_exports.clone(),
@@ -69,17 +79,12 @@ impl GatewayEncoder {
 fn listeners(
     cache: &mut Listeners,
     imports: &Imports,
-    clusterset: &Clusterset,
-    needs_port: bool,
+    settings: Settings,
 ) -> SharedMap<ServicePortId, EgressListener> {
-    let settings = (
-        clusterset.trust.cluster.clone(),
-        Arc::clone(&clusterset.listen_ports),
-    );
-
-    cache.update_with(settings, imports, |(local, listen_ports), id, import| {
-        let listen_port = listen_ports.get(id).copied();
-        if needs_port && listen_port.is_none() {
+    cache.update_with(settings, imports, |settings, id, import| {
+        let local = &settings.local;
+        let listen_port = settings.listen_ports.get(id).copied();
+        if settings.needs_port && listen_port.is_none() {
             return None;
         }
 
@@ -89,6 +94,15 @@ fn listeners(
         };
         if import.is_direct {
             port.filter_map(|endpoint| (endpoint.cluster != *local).then_some(endpoint));
+        }
+
+        // With session affinity, all gateways must select the same endpoint for a client.
+        if let Some(zone) = &settings.zone
+            && import.prefers_zone
+            && !port.sticky
+        {
+            let priorities = port.priorities.iter();
+            port.priorities = Arc::new(priorities.flat_map(|it| zone.split(it, local)).collect());
         }
 
         let listener = EgressListener {

@@ -85,6 +85,8 @@ pub struct Election {
     pub own: Replica,
     /// Whether it may take a free Lease.
     pub is_eligible: watch::Receiver<bool>,
+    /// Whether the other replicas cannot reach it. It then gives up the Lease.
+    pub is_isolated: watch::Receiver<bool>,
     /// Whether its previous process led. It then continues if the API server does not respond.
     pub was_leader: bool,
     /// Receives its role.
@@ -159,8 +161,16 @@ impl Election {
         let spec = lease.spec.get_or_insert_default();
         let now = MicroTime(Timestamp::now());
 
-        if spec.holder_identity.as_ref() != Some(&self.own.name) {
-            if holder.is_some() || !*self.is_eligible.borrow() {
+        let is_holder = spec.holder_identity.as_ref() == Some(&self.own.name);
+        let is_isolated = *self.is_isolated.borrow();
+        if is_holder && is_isolated {
+            send_if_changed(&self.role, Role::Follower(None));
+            self.release().await?;
+            return Ok(Some(Role::Follower(None)));
+        }
+
+        if !is_holder {
+            if holder.is_some() || is_isolated || !*self.is_eligible.borrow() {
                 return Ok(Some(Role::Follower(holder)));
             }
 

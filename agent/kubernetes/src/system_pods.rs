@@ -1,4 +1,8 @@
-//! The pods of the agent and of the east-west gateways.
+//! The pods of the agent and of the east-west gateways, and the pods of the cluster's DNS.
+
+mod placement;
+mod report;
+mod writes;
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -7,17 +11,21 @@ use federation_kit::backoff::Backoff;
 use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
-use k8s_openapi::api::core::v1::Pod;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::api::core::v1::{Pod, PodSpec, PodStatus};
 use k8s_openapi::jiff::Timestamp;
 use kube::Client;
 use kube::core::ObjectList;
-use serde_json::json;
 use tokio::sync::watch;
 
+pub use self::placement::{OtherNodes, other_nodes};
+pub use self::report::NetworkReport;
+pub use self::writes::{evict, mark_not_ready, write_report};
 use crate::call::{self, RequestError};
 use crate::changes::Changes;
 
+/// The running pods of CoreDNS or kube-dns.
+const DNS_PODS: &str = "/api/v1/namespaces/kube-system/pods?labelSelector=k8s-app%3Dkube-dns";
+const DNS_PORT: u16 = 53;
 /// `app.kubernetes.io/name in (isthmus-agent,isthmus-gateway)`.
 const SELECTOR: &str =
     "labelSelector=app.kubernetes.io%2Fname+in+%28isthmus-agent%2Cisthmus-gateway%29";
@@ -49,9 +57,26 @@ pub struct SystemPod {
     pub knows_only_vips: bool,
     /// Its port `http`, once it has an address.
     pub admin: Option<SocketAddr>,
+    /// Empty until it is scheduled.
+    pub node: String,
+    /// False with `hostNetwork`.
+    pub uses_pod_network: bool,
+    pub is_terminating: bool,
+    pub created_at: Option<Timestamp>,
+    /// The label `pod-template-hash`.
+    pub template: Option<String>,
+    /// What an agent reports while it cannot reach a node.
+    pub report: Option<NetworkReport>,
 }
 
-/// Publishes the pods until the drain. They are `None` before the first list.
+/// A ready DNS pod. All pods may connect to it, so it shows whether the pod network works.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DnsPod {
+    pub node: String,
+    pub address: SocketAddr,
+}
+
+/// Publishes the agents and gateways until the drain. They are `None` before the first list.
 pub async fn run(
     client: Client,
     namespace: String,
@@ -59,19 +84,39 @@ pub async fn run(
     drain: DrainWatcher,
 ) {
     let path = format!("/api/v1/namespaces/{namespace}/pods?{SELECTOR}");
-    let mut changes = Changes::of_selection(client.clone(), &path);
+    follow(client, &path, system_pod, pods, drain).await;
+}
+
+/// Publishes the DNS pods in the same way.
+pub async fn run_dns(
+    client: Client,
+    pods: watch::Sender<Option<Vec<DnsPod>>>,
+    drain: DrainWatcher,
+) {
+    follow(client, DNS_PODS, dns_pod, pods, drain).await;
+}
+
+async fn follow<T: PartialEq>(
+    client: Client,
+    path: &str,
+    parse: fn(Pod) -> Option<T>,
+    pods: watch::Sender<Option<Vec<T>>>,
+    drain: DrainWatcher,
+) {
+    let mut changes = Changes::of_selection(client.clone(), path);
     let mut backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(30));
 
-    let follow = async {
+    let publish = async {
         loop {
-            match list(&client, &path).await {
+            match list(&client, path).await {
                 Ok(found) => {
                     backoff.reset();
-                    send_if_changed(&pods, Some(found));
+                    let parsed = found.into_iter().filter_map(parse).collect();
+                    send_if_changed(&pods, Some(parsed));
                     changes.next().await;
                 }
                 Err(error) => {
-                    tracing::warn!(error = %chain(&error), "cannot list the pods of agents and gateways, retrying");
+                    tracing::warn!(path, error = %chain(&error), "cannot list pods, retrying");
                     backoff.wait().await;
                 }
             }
@@ -79,14 +124,36 @@ pub async fn run(
     };
 
     tokio::select! {
-        () = follow => {}
+        () = publish => {}
         () = drain.wait() => {}
     }
 }
 
-async fn list(client: &Client, path: &str) -> Result<Vec<SystemPod>, RequestError> {
+async fn list(client: &Client, path: &str) -> Result<Vec<Pod>, RequestError> {
     let pods: ObjectList<Pod> = call::get(client, path).await?.require_success()?.object()?;
-    Ok(pods.items.into_iter().filter_map(system_pod).collect())
+    Ok(pods.items)
+}
+
+fn has_ready_condition(status: &PodStatus) -> bool {
+    let mut conditions = status.conditions.iter().flatten();
+    conditions.any(|it| it.type_ == "Ready" && it.status == "True")
+}
+
+fn uses_pod_network(spec: &PodSpec) -> bool {
+    spec.host_network != Some(true)
+}
+
+fn dns_pod(pod: Pod) -> Option<DnsPod> {
+    let spec = pod.spec?;
+    let status = pod.status?;
+    if !has_ready_condition(&status) || !uses_pod_network(&spec) {
+        return None;
+    }
+
+    Some(DnsPod {
+        node: spec.node_name?,
+        address: SocketAddr::new(status.pod_ip?.parse().ok()?, DNS_PORT),
+    })
 }
 
 fn system_pod(
@@ -118,66 +185,47 @@ fn system_pod(
         _ => Component::SoleAgent,
     };
 
-    let is_serving = status
-        .conditions
-        .iter()
-        .flatten()
-        .any(|it| it.type_ == "Ready" && it.status == "True");
-
-    let is_ready = is_serving && metadata.deletion_timestamp.is_none();
+    let is_serving = has_ready_condition(&status);
+    let is_terminating = metadata.deletion_timestamp.is_some();
     let knows_only_vips = is_serving
         && component != Component::Gateway
         && labels
             .get(REPLICA_LABEL)
             .is_none_or(|value| value != KNOWS_CLUSTER_IPS);
 
-    let mut ports = spec?
+    let spec = spec?;
+    let mut ports = spec
         .containers
-        .into_iter()
-        .flat_map(|container| container.ports)
+        .iter()
+        .flat_map(|container| &container.ports)
         .flatten();
 
     let port = ports.find(|port| port.name.as_deref() == Some("http"));
     let port = port.and_then(|port| u16::try_from(port.container_port).ok());
     let admin = status
         .pod_ip
+        .as_ref()
         .and_then(|ip| Some(SocketAddr::new(ip.parse().ok()?, port?)));
 
     Some(SystemPod {
         name: metadata.name?,
         component,
-        is_ready,
+        is_ready: is_serving && !is_terminating,
         knows_only_vips,
         admin,
+        uses_pod_network: uses_pod_network(&spec),
+        node: spec.node_name.unwrap_or_default(),
+        is_terminating,
+        created_at: metadata.creation_timestamp.map(|time| time.0),
+        template: labels.get("pod-template-hash").cloned(),
+        report: NetworkReport::read(&status),
     })
-}
-
-/// Removes a pod from its Services, as the node controller does after its grace period. A running
-/// kubelet reverts this.
-///
-/// # Errors
-/// [`RequestError`].
-pub async fn mark_not_ready(
-    client: &Client,
-    namespace: &str,
-    pod: &str,
-    message: &str,
-) -> Result<(), RequestError> {
-    let condition = json!({
-        "type": "Ready", "status": "False", "reason": "Unresponsive", "message": message,
-        "lastTransitionTime": Time(Timestamp::now()),
-    });
-    let path = format!("/api/v1/namespaces/{namespace}/pods/{pod}/status");
-
-    let body = json!({ "status": { "conditions": [condition] } });
-    call::patch(client, &path, call::STRATEGIC, &body)
-        .await?
-        .require_success()
-        .map(drop)
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

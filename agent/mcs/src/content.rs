@@ -56,6 +56,8 @@ pub struct DerivedContent {
     /// `spec.sessionAffinity`: a client always uses the same gateway, which then selects the same
     /// endpoint.
     pub session_affinity: SessionAffinity,
+    /// Whether its EndpointSlices have zone hints.
+    pub prefers_zone: bool,
     /// Whether it has a selector. This controller sets none, and server-side apply cannot remove
     /// one.
     pub selector: bool,
@@ -133,6 +135,8 @@ pub struct SliceEndpoint {
     pub ready: bool,
     pub hostname: Option<String>,
     pub zone: Option<Zone>,
+    /// Whether it has a hint for `zone`, so that kube-proxy prefers it for clients there.
+    pub has_zone_hint: bool,
 }
 
 /// A condition without `lastTransitionTime` and `observedGeneration`, which are added when it is

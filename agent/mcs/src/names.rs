@@ -39,6 +39,9 @@ pub const READABLE_SUFFIX: &str = "-clusterset";
 pub const ANNOTATION_PREFIX: &str = "isthmus.dev/";
 /// The `loadBalancerClass` of derived Services. It keeps other load balancer controllers away.
 pub const VIP_CLASS: &str = "isthmus.dev/vip";
+/// Without this annotation or `trafficDistribution`, Cilium and kube-proxy before 1.31 ignore zone
+/// hints. Kubernetes 1.29 rejects that field.
+pub(crate) const TOPOLOGY_MODE: &str = "service.kubernetes.io/topology-mode";
 /// The ClusterProperty with the cluster's id (KEP-2149).
 pub const CLUSTER_PROPERTY: &str = "cluster.clusterset.k8s.io";
 /// The ClusterProperty with the clusterset's name (KEP-2149).

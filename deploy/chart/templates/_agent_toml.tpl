@@ -37,6 +37,8 @@ gateway_service = "isthmus-gateway"
 write = {{ .Values.agent.write }}
 {{- $imports := .Values.imports | default dict }}
 imports = { addresses = {{ dig "addresses" "auto" $imports | quote }}, keep_vips = {{ dig "keepVips" true $imports }}, direct = {{ dig "direct" false $imports }}
+{{- $preferZone := toString (dig "preferZone" "auto" $imports) }}
+{{- if or (eq $preferZone "true") (and (eq $preferZone "auto") (include "isthmus.hasDefaultAfter04" (list . "agent" "prefer_zone"))) }}, prefer_zone = true{{ end }}
 {{- with dig "createNamespaces" list $imports }}, create_namespaces = {{ toJson . }}{{ end }} }
 {{- with include "isthmus.exportByLabel" . }}
 export_by_label = {{ quote . }}

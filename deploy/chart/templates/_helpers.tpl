@@ -224,6 +224,10 @@ affinity:
         podAffinityTerm:
           topologyKey: topology.kubernetes.io/zone
           labelSelector: {matchLabels: {app.kubernetes.io/name: {{ $name }}}}
+          {{- /* Otherwise, a rollout counts the old pods, and can leave a zone empty. */}}
+          {{- if semverCompare ">=1.31-0" (index . 0).Capabilities.KubeVersion.Version }}
+          matchLabelKeys: [pod-template-hash]
+          {{- end }}
 {{- end }}
 {{ include "isthmus.nodeSelector" $values }}
 {{- /* By default, Kubernetes replaces the pods of a failed node after five minutes. */}}

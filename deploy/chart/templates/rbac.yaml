@@ -114,6 +114,7 @@ rules:
   - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [isthmus-agent], verbs: [get, watch, update]}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
   - {apiGroups: [""], resources: [pods/status], verbs: [patch]}
+  - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
   - {apiGroups: [""], resources: [secrets], resourceNames: [isthmus-agent], verbs: [watch]}
   - {apiGroups: [""], resources: [secrets], resourceNames: [isthmus-webhook], verbs: [get, watch, patch]}
   - apiGroups: [""]

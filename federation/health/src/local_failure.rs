@@ -47,11 +47,17 @@ pub enum FailureKind {
     TermConflict,
     /// The issuer of the cluster's CA has dropped the requested name constraints.
     NameConstraintsMissing,
+    /// An agent cannot reach the agents and gateways of a node.
+    NodeUnreachable,
+    /// All agents, or all gateways, run on one of several nodes.
+    ReplicasShareNode,
+    /// A service prefers the zone of its clients, but a zone with its pods has no gateway.
+    ZoneWithoutGateway,
 }
 
 impl FailureKind {
     /// All kinds.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 19] = [
         Self::WatchesFailing,
         Self::WritesRejected,
         Self::DnsNotForwarded,
@@ -68,6 +74,9 @@ impl FailureKind {
         Self::TrustIncomplete,
         Self::TermConflict,
         Self::NameConstraintsMissing,
+        Self::NodeUnreachable,
+        Self::ReplicasShareNode,
+        Self::ZoneWithoutGateway,
     ];
 
     /// The code in JSON, metrics and messages.
@@ -89,6 +98,9 @@ impl FailureKind {
             Self::TrustIncomplete => "trust_incomplete",
             Self::TermConflict => "term_conflict",
             Self::NameConstraintsMissing => "name_constraints_missing",
+            Self::NodeUnreachable => "node_unreachable",
+            Self::ReplicasShareNode => "replicas_share_node",
+            Self::ZoneWithoutGateway => "zone_without_gateway",
         }
     }
 
@@ -127,6 +139,13 @@ impl FailureKind {
             Self::TermConflict => format!("{cluster} and another cluster both claim to be active"),
             Self::NameConstraintsMissing => {
                 format!("the CA of {cluster} can sign any host name under its root")
+            }
+            Self::NodeUnreachable => format!("a node of {cluster} is down or cut off"),
+            Self::ReplicasShareNode => {
+                format!("all imports and exports of {cluster} depend on one node")
+            }
+            Self::ZoneWithoutGateway => {
+                format!("connections to imports leave their zone in {cluster}")
             }
             Self::LinkLossy => format!("{cluster} avoids a link that loses packets"),
         }

@@ -46,6 +46,7 @@ all namespaces:
   - update configmaps isthmus-ca
 isthmus-system:
   - create leases.coordination.k8s.io
+  - create pods/eviction
   - create secrets
   - get secrets isthmus-agent
   - get secrets isthmus-join

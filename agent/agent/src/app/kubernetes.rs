@@ -148,6 +148,7 @@ impl KubernetesTasks {
             write_errors: api.write_errors.clone(),
             controller: controller.as_ref().map(Controller::status),
             gateways: feeds.gateways.clone(),
+            prefers_zones: kubernetes.imports.prefer_zone,
             ports_problem: ports_problem_seen,
             identity_problem: mirror.problem(),
         };
@@ -174,6 +175,7 @@ impl KubernetesTasks {
             follows_ports: false,
             gateways_known: false,
             objects_complete: false,
+            prefers_zones: kubernetes.imports.prefer_zone,
             pod_access: PodAccessTracker::new(
                 kubernetes.imports.mode(data.defaults_to_cluster_ips()),
                 kubernetes.imports.direct,

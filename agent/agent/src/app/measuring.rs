@@ -8,9 +8,9 @@ use std::time::{Duration, SystemTime};
 use agent_dns::SharedTable;
 use agent_xds::status::Nodes;
 use agent_xds::{NodeStatus, TrafficCollector};
+use federation_health::Diagnostics;
 use federation_health::diagnostics::MAX_NOTES;
 use federation_health::measurements::{GatewayState, Measurements, ProxyState};
-use federation_health::{Diagnostics, FailureKind};
 use federation_kit::build_info;
 use federation_kit::channel::wait_until;
 use federation_kit::drain::DrainWatcher;
@@ -177,10 +177,7 @@ impl Measuring {
 
         let mut present = self.status.failures();
         if let Some(replicas) = &self.replicas {
-            present
-                .entry(FailureKind::WatchesFailing)
-                .or_default()
-                .extend(replicas.missing_followers());
+            replicas.add_failures(&mut present);
         }
 
         Measurements {

@@ -185,6 +185,11 @@ impl Planner {
             let publishes = *may_publish.borrow_and_update();
             let source = Arc::clone(&self.source.borrow_and_update());
 
+            // Several steps read the gateways, so a change between them needs another pass.
+            if let Some(kubernetes) = &mut self.kubernetes {
+                kubernetes.gateways.mark_unchanged();
+            }
+
             // Read before the view, so that a view is never taken for confirmed too early.
             let view_confirmed = self
                 .kubernetes
@@ -370,6 +375,10 @@ impl Planner {
             kubernetes
                 .pod_access
                 .update(source, local, &config.vip_view, Instant::now().into());
+
+        if kubernetes.prefers_zones {
+            pod_access.gateway_zones = Some(Arc::clone(&kubernetes.gateways.borrow().zones));
+        }
 
         if *self.has_earlier_replica.borrow_and_update() {
             pod_access = pod_access.for_earlier_release();

@@ -1,14 +1,17 @@
 //! Starts what an agent with replicas needs: the election, the link between the replicas, and the
 //! copy of the state.
 
+mod nodes;
+
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use agent_api::replica::leader_client::LeaderClient;
 use agent_kubernetes::lease::{Election, Replica, Role};
-use agent_kubernetes::system_pods::{self, Component, SystemPod};
+use agent_kubernetes::system_pods::{Component, SystemPod};
 use federation_health::measurements::Measurements;
+use federation_health::{FailureKind, LocalFailures};
 use federation_kit::channel::{send_if_changed, wait_until};
 use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
@@ -26,17 +29,18 @@ use rustls::ClientConfig;
 use tokio::sync::watch;
 use tonic::transport::Channel;
 
+use self::nodes::Nodes;
 use super::api_server::ApiServer;
 use super::leadership::Leadership;
 use crate::ca::ClusterTrust;
 use crate::ca::agent_certificate::AgentCertificate;
 use crate::config::ReplicaConfig;
 use crate::control::RequestLimits;
+use crate::replicas::DataPlane;
 use crate::replicas::follower::Follower;
 use crate::replicas::followers::Followers;
 use crate::replicas::leader::LeaderService;
 use crate::replicas::state_backup::StateBackup;
-use crate::replicas::{DataPlane, unresponsive};
 use crate::status::replica::ReplicaStatus;
 use crate::storage::DataDir;
 
@@ -74,7 +78,7 @@ pub(super) struct ReplicaTasks {
 pub(super) struct Replicas {
     name: String,
     role: watch::Receiver<Role>,
-    pods: watch::Receiver<Option<Vec<SystemPod>>>,
+    nodes: Nodes,
     followers: Followers,
     to_leader: watch::Sender<Measurements>,
     /// Whether another replica is of a release whose proxies do not know the cluster IPs of
@@ -97,13 +101,22 @@ impl Replicas {
     /// See [`Followers::trusted`].
     pub(super) fn trusted(&self) -> Option<Revision> {
         self.followers
-            .trusted(self.ready_others()?.iter().map(String::as_str))
+            .trusted(self.ready_others()?.iter().map(|pod| pod.name.as_str()))
+    }
+
+    /// Adds the failures of nodes and of other replicas.
+    pub(super) fn add_failures(&self, failures: &mut LocalFailures) {
+        self.nodes.add_failures(&self.name, failures);
+        failures
+            .entry(FailureKind::WatchesFailing)
+            .or_default()
+            .extend(self.missing_followers());
     }
 
     /// A cause of failure for each replica that serves proxies, but does not report to this leader.
     /// A replica that cannot read the Lease does not find a new leader, and so cannot report its
     /// own failures.
-    pub(super) fn missing_followers(&self) -> Vec<String> {
+    fn missing_followers(&self) -> Vec<String> {
         if !self.role.borrow().writes() {
             return Vec::new();
         }
@@ -112,12 +125,13 @@ impl Replicas {
             .ready_others()
             .into_iter()
             .flatten()
-            .filter(|name| !self.followers.is_connected(name));
+            .filter(|pod| !self.followers.is_connected(&pod.name))
+            .filter(|pod| !self.nodes.unreachable.borrow().contains(&pod.node));
 
         let advice =
             "check that it reaches the API server and the other replicas, or delete its pod";
         missing
-            .map(|name| {
+            .map(|SystemPod { name, .. }| {
                 format!(
                     "the view of {name} may be stale: it does not report to the leader; {advice}"
                 )
@@ -125,19 +139,20 @@ impl Replicas {
             .collect()
     }
 
-    /// The names of the other ready replicas. `None` until the pods are listed.
-    fn ready_others(&self) -> Option<Vec<String>> {
+    /// The other ready replicas. `None` until the pods are listed.
+    fn ready_others(&self) -> Option<Vec<SystemPod>> {
         let is_other = |pod: &&SystemPod| {
             pod.is_ready && pod.component == Component::Replica && pod.name != self.name
         };
 
         Some(
-            self.pods
+            self.nodes
+                .pods
                 .borrow()
                 .as_ref()?
                 .iter()
                 .filter(is_other)
-                .map(|pod| pod.name.clone())
+                .cloned()
                 .collect(),
         )
     }
@@ -226,7 +241,7 @@ impl ReplicaTasks {
         let role = leadership.role.subscribe();
 
         delay_readiness(has_server, process);
-        let pods = watch_system_pods(&api, &name, process);
+        let nodes = Nodes::start(&api, &name, &role, process);
 
         let (earlier_release, has_earlier_release) = watch::channel(false);
         let state = ReplicaState {
@@ -244,6 +259,7 @@ impl ReplicaTasks {
                 address: SocketAddr::new(ip, self.incoming.local_addr().port()).to_string(),
             },
             is_eligible: state.is_eligible.subscribe(),
+            is_isolated: nodes.is_isolated.clone(),
             was_leader: state.data.file(LEADER_FILE).exists(),
             role: leadership.role.clone(),
         };
@@ -255,7 +271,7 @@ impl ReplicaTasks {
         );
         tasks.spawn(
             "replica state",
-            state.follow(role.clone(), pods.clone(), trust, drain.clone()),
+            state.follow(role.clone(), nodes.pods.clone(), trust, drain.clone()),
         );
         leadership.spawn_writer(process, "state backup", move |_| backup.clone().run());
 
@@ -283,7 +299,7 @@ impl ReplicaTasks {
         Replicas {
             name,
             role,
-            pods,
+            nodes,
             followers,
             to_leader,
             has_earlier_release,
@@ -300,29 +316,6 @@ fn delay_readiness(mut has_server: watch::Receiver<bool>, process: &Process) {
         let _ = tokio::time::timeout(SERVER_TIMEOUT, wait_until(&mut has_server, |has| *has)).await;
         drop(gate);
     });
-}
-
-/// Starts to list the system pods, and to probe them from the replica `name`.
-fn watch_system_pods(
-    api: &ApiServer,
-    name: &str,
-    Process { tasks, drain, .. }: &Process,
-) -> watch::Receiver<Option<Vec<SystemPod>>> {
-    let namespace = api.namespace().to_owned();
-    let (all_pods, pods) = watch::channel(None);
-    tasks.spawn(
-        "system pods",
-        system_pods::run(api.client(), namespace.clone(), all_pods, drain.clone()),
-    );
-
-    let prober = unresponsive::run(
-        api.client(),
-        (namespace, name.to_owned()),
-        pods.clone(),
-        drain.clone(),
-    );
-    tasks.spawn_fallible("unresponsive pods", prober);
-    pods
 }
 
 /// What follows from the role, the pods and the CAs.

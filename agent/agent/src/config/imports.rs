@@ -16,6 +16,8 @@ pub struct ImportsConfig {
     /// Whether local clients connect directly to the local pods of all exports, and not only to
     /// those with a NetworkPolicy.
     pub direct: bool,
+    /// Whether pods without a proxy follow the `trafficDistribution` of an import. Default: false.
+    pub prefer_zone: bool,
     /// The namespaces that the agent creates if another cluster exports a service of them. An entry
     /// can end with `*`. Default: none.
     pub create_namespaces: Vec<NamespacePattern>,
@@ -36,6 +38,7 @@ impl Default for ImportsConfig {
             addresses: Addresses::Vip,
             keep_vips: true,
             direct: false,
+            prefer_zone: false,
             create_namespaces: Vec::new(),
         }
     }

@@ -19,10 +19,10 @@ pub(super) struct ConfigEncoder {
 }
 
 impl ConfigEncoder {
-    pub(super) fn new(accepts_patches: bool, has_assigned_ports: bool) -> Self {
+    pub(super) fn new(configs: GatewayEncoder, accepts_patches: bool) -> Self {
         Self {
             accepts_patches,
-            configs: GatewayEncoder::new(has_assigned_ports),
+            configs,
             base: None,
         }
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use agent_api::gateway as wire;
 use agent_api::gateway_config::drains::connections_from_wire;
+use agent_ir::GatewayEncoder;
 use agent_xds::config::PublishedIr;
 use agent_xds::demand::{PROXY_INTERVAL, Reporter};
 use agent_xds::{MeshReceiver, TrafficCollector};
@@ -176,7 +177,8 @@ impl GatewayControl for GatewayControlService {
             .ok_or_else(too_many_gateways)?;
 
         let config = self.config.clone();
-        let encoder = ConfigEncoder::new(accepts_patches, self.has_assigned_ports);
+        let configs = GatewayEncoder::new(name, self.has_assigned_ports);
+        let encoder = ConfigEncoder::new(configs, accepts_patches);
         let stop = self.stop.clone();
 
         let watch = Watch {

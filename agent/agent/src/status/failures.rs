@@ -19,6 +19,9 @@ use crate::report_limits;
 /// A failure that ends sooner is not reported. Retries resolve those of a start, or of a restarted
 /// API server.
 const GRACE: Duration = Duration::from_secs(10);
+/// No retry resolves these, and a script that drains nodes must see them before its next step.
+const WITHOUT_GRACE: [FailureKind; 2] =
+    [FailureKind::NodeUnreachable, FailureKind::ReplicasShareNode];
 
 /// Since when each kind of failure has lasted.
 #[derive(Debug, Default)]
@@ -29,7 +32,10 @@ impl LastingFailures {
     pub(crate) fn update(&mut self, mut present: LocalFailures, now: Instant) -> LocalFailures {
         present.retain(|_, causes| !causes.is_empty());
         self.0.retain(|kind, _| present.contains_key(kind));
-        present.retain(|kind, _| now >= *self.0.entry(*kind).or_insert(now) + GRACE);
+        present.retain(|kind, _| {
+            let since = *self.0.entry(*kind).or_insert(now);
+            now >= since + GRACE || WITHOUT_GRACE.contains(kind)
+        });
         present
             .into_iter()
             .map(|(kind, causes)| (kind, report_limits::causes(causes)))
@@ -76,6 +82,10 @@ impl StatusPage {
                     .values()
                     .cloned()
                     .collect(),
+            ),
+            (
+                FailureKind::ZoneWithoutGateway,
+                self.zones_without_gateway(),
             ),
             (FailureKind::LinkLossy, self.lossy_links()),
             (FailureKind::TermConflict, self.term_conflicts()),

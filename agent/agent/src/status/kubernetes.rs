@@ -20,6 +20,8 @@ pub struct KubernetesStatus {
     pub write_errors: WriteErrors,
     /// The gateways of this cluster.
     pub gateways: watch::Receiver<Arc<LocalGateways>>,
+    /// Whether pods without a proxy follow `trafficDistribution`.
+    pub prefers_zones: bool,
     /// Why some imported ports have no gateway port.
     pub ports_problem: watch::Receiver<Option<String>>,
     /// Why pods cannot resolve names under `clusterset.local`.

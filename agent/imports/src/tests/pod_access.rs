@@ -29,7 +29,11 @@ fn plan_with(spec: &str, local: &str, mode: AddressMode, access: ServiceAccess) 
     let clusterset = Clusterset::new(&[("east", &east), ("west", &west)]);
     let services = [("demo/echo".parse().unwrap(), access)].into();
     let config = PlanConfig {
-        pod_access: PodAccess { mode, services },
+        pod_access: PodAccess {
+            mode,
+            services,
+            gateway_zones: None,
+        },
         ..config("east")
     };
 
@@ -218,6 +222,7 @@ fn names_resolve_to_vips_beside_an_earlier_release() {
     let earlier = PodAccess {
         mode: AddressMode::ClusterIp { keep_vips: false },
         services,
+        gateway_zones: None,
     }
     .for_earlier_release();
 

@@ -187,6 +187,7 @@ mod tests {
             is_direct: false,
             ports: vec![],
             session_affinity,
+            prefers_zone: false,
             selector: false,
             vips: vec![],
         };

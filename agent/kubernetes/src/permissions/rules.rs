@@ -226,6 +226,13 @@ pub const RULES: &[Rule] = &[
         &["patch"],
         "removes unresponsive agents and gateways from their Services",
     ),
+    rule(
+        Replicas,
+        "",
+        "pods/eviction",
+        &["create"],
+        "moves agents and gateways that share a node, and gateways whose node is cut off",
+    ),
     rule(Replicas, "", "secrets", &["watch"], "follows the agent's identity")
         .named(IDENTITY_SECRET),
     rule(

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use agent_data_plane::GatewayZones;
 use agent_mcs::ObservedObjects;
 use agent_objects::source_state::SourceState;
 use agent_translate::cluster::MeshObjects;
@@ -28,6 +29,7 @@ pub struct Feeds {
 pub struct LocalGateways {
     /// Addresses of ready gateways, for this cluster's pods.
     pub ready: BTreeSet<IpAddr>,
+    pub zones: Arc<GatewayZones>,
     /// Addresses for other clusters, by the type of the gateways' Service; at most 64.
     pub external: Vec<Gateway>,
     /// The same, for load balancers with a host name only.

@@ -31,7 +31,7 @@ pub(super) use node::{Node, Nodes};
 pub(super) use pod::Pods;
 pub(super) use property::ClusterProperties;
 pub(super) use service::{LoadBalancer, Services};
-pub(super) use slice::{EndpointSlices, LeanSlice};
+pub(super) use slice::{EndpointSlices, LeanEndpoint, LeanSlice};
 
 /// A kind that is watched.
 pub(super) trait WatchedKind: Sync {

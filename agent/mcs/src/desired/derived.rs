@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use agent_imports::pod_access::{AddressMode, LocalPath, Withheld};
+use agent_imports::pod_access::{AddressMode, LocalPath, Withheld, prefers_zone};
 use federation_model::export::{Protocol, SessionAffinity};
 use federation_model::{ExportKind, Import, ServiceId, ServicePort};
 
@@ -29,6 +29,7 @@ pub(super) fn derived(
         ports: Vec::new(),
         is_direct: false,
         session_affinity: SessionAffinity::None,
+        prefers_zone: false,
         selector: false,
         vips: Vec::new(),
     };
@@ -69,6 +70,8 @@ pub(super) fn derived(
 
     let is_direct = access.local_path != LocalPath::Gateway;
     let session_affinity = service.import.session_affinity;
+    let prefers_zone = input.plan.pod_access.gateway_zones.is_some()
+        && prefers_zone(service.import.traffic_distribution.as_deref());
 
     Some((
         name,
@@ -77,6 +80,7 @@ pub(super) fn derived(
             ports,
             is_direct,
             session_affinity,
+            prefers_zone,
             vips,
             ..headless
         },

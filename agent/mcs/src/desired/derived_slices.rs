@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use agent_imports::pod_access::{DirectEndpoint, LocalPath};
-use federation_model::{IpFamily, ServicePort};
+use federation_model::{IpFamily, ServicePort, Zone};
 
 use super::DesiredSlice;
 use super::slices::{Gateways, MAX_SLICE, exported_port, gateway, gateway_port, is_valid_endpoint};
@@ -29,6 +29,8 @@ pub(super) fn add(
 
     // Clients can have cached an address of an IP family that the pods lack.
     let is_changing = input.access(&derived.import).local_path == LocalPath::BecomingDirect;
+
+    let zones = input.plan.pod_access.gateway_zones.as_deref();
 
     for family in input.families.iter().copied() {
         let pods = || {
@@ -62,7 +64,10 @@ pub(super) fn add(
             };
             let endpoints = addresses
                 .iter()
-                .map(|address| gateway(*address, true))
+                .map(|address| {
+                    let zone = zones.and_then(|zones| zones.by_address.get(address));
+                    with_hint(gateway(*address, true), zone, derived)
+                })
                 .collect();
 
             contents.insert(
@@ -89,6 +94,23 @@ pub(super) fn add(
     }
 }
 
+/// kube-proxy uses all endpoints if one has no hint, or if the zone of the client has none.
+fn with_hint(
+    endpoint: SliceEndpoint,
+    zone: Option<&Zone>,
+    service: &DerivedContent,
+) -> SliceEndpoint {
+    if !service.prefers_zone {
+        return endpoint;
+    }
+
+    SliceEndpoint {
+        zone: zone.cloned(),
+        has_zone_hint: zone.is_some(),
+        ..endpoint
+    }
+}
+
 /// The endpoints of a slice have the same ports.
 fn direct_slices(
     name: &ObjectName,
@@ -100,6 +122,7 @@ fn direct_slices(
     for DirectEndpoint {
         address,
         hostname,
+        zone,
         ports,
     } in endpoints
     {
@@ -119,12 +142,13 @@ fn direct_slices(
             ready: true,
             hostname: hostname.clone(),
             zone: None,
+            has_zone_hint: false,
         };
 
         by_ports
             .entry(derived.ports.iter().filter_map(target).collect())
             .or_default()
-            .insert(endpoint);
+            .insert(with_hint(endpoint, zone.as_ref(), derived));
     }
 
     let mut slices = Vec::new();

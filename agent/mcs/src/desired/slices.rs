@@ -181,6 +181,7 @@ pub(super) fn gateway(address: IpAddr, ready: bool) -> SliceEndpoint {
         ready,
         hostname: None,
         zone: None,
+        has_zone_hint: false,
     }
 }
 
@@ -200,6 +201,7 @@ fn exported_endpoints(exporter: &Exporter, family: IpFamily) -> Vec<SliceEndpoin
             ready: endpoint.ready,
             hostname: endpoint.hostname.as_ref().map(ToString::to_string),
             zone: endpoint.zone.clone(),
+            has_zone_hint: false,
         });
 
     endpoints.collect::<BTreeSet<_>>().into_iter().collect()

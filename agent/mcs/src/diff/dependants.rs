@@ -212,6 +212,7 @@ fn spec_differs(desired: &DerivedContent, existing: &ObservedObject<DerivedConte
             ports,
             is_direct,
             session_affinity,
+            prefers_zone,
             selector,
             vips: _,
         } = current;
@@ -224,6 +225,7 @@ fn spec_differs(desired: &DerivedContent, existing: &ObservedObject<DerivedConte
                 &desired.is_direct,
             )
             && *session_affinity == desired.session_affinity
+            && *prefers_zone == desired.prefers_zone
             && !selector
     };
 

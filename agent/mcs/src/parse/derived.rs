@@ -11,7 +11,9 @@ use super::import::protocol;
 use super::meta;
 use crate::content::{DerivedContent, DerivedKind};
 use crate::names;
-use crate::names::{DIRECT, MANAGED_BY, MANAGED_BY_VALUE, MCS_SERVICE_NAME, VIP_CLASS};
+use crate::names::{
+    DIRECT, MANAGED_BY, MANAGED_BY_VALUE, MCS_SERVICE_NAME, TOPOLOGY_MODE, VIP_CLASS,
+};
 use crate::observed::{ObjectName, ObservedObject};
 
 /// Parses a Service. It has content only if its name is that of a derived Service.
@@ -59,6 +61,7 @@ fn content(name: &ObjectName, object: &Service) -> Option<DerivedContent> {
         ports,
         is_direct: meta::label(&object.metadata, DIRECT).is_some(),
         session_affinity: session_affinity(spec),
+        prefers_zone: meta::annotation(&object.metadata, TOPOLOGY_MODE) == Some("Auto"),
         selector: spec
             .selector
             .as_ref()

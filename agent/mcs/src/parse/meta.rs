@@ -36,7 +36,7 @@ pub(super) fn observed_object<T>(
         generation: meta.generation.unwrap_or_default(),
         deleting: meta.deletion_timestamp.is_some(),
         managed: label(meta, manager.0) == Some(manager.1),
-        applied_hash: text(meta.annotations.as_ref(), CONTENT_HASH).map(str::to_owned),
+        applied_hash: annotation(meta, CONTENT_HASH).map(str::to_owned),
         owner_uid: owner_uid(meta),
         content,
     })
@@ -44,6 +44,10 @@ pub(super) fn observed_object<T>(
 
 pub(super) fn label<'a>(meta: &'a ObjectMeta, key: &str) -> Option<&'a str> {
     text(meta.labels.as_ref(), key)
+}
+
+pub(super) fn annotation<'a>(meta: &'a ObjectMeta, key: &str) -> Option<&'a str> {
+    text(meta.annotations.as_ref(), key)
 }
 
 fn text<'a>(map: Option<&'a BTreeMap<String, String>>, key: &str) -> Option<&'a str> {

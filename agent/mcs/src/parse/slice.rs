@@ -4,7 +4,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use federation_model::{IpFamily, ServiceId};
-use k8s_openapi::api::discovery::v1::{Endpoint, EndpointPort, EndpointSlice};
+use k8s_openapi::api::discovery::v1::{Endpoint, EndpointHints, EndpointPort, EndpointSlice};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::import::{family, protocol};
@@ -98,7 +98,7 @@ fn port(given: &EndpointPort) -> Option<SlicePort> {
 }
 
 /// `None` if the endpoint has fields that this controller does not write, such as `nodeName`,
-/// `targetRef` or hints.
+/// `targetRef` or a hint for another zone.
 fn endpoint(given: &Endpoint, family: IpFamily) -> Option<SliceEndpoint> {
     let [address] = given.addresses.as_slice() else {
         return None;
@@ -108,7 +108,10 @@ fn endpoint(given: &Endpoint, family: IpFamily) -> Option<SliceEndpoint> {
     let conditions = given.conditions.as_ref();
     let has_other_fields = given.node_name.is_some()
         || given.target_ref.is_some()
-        || given.hints.is_some()
+        || given
+            .hints
+            .as_ref()
+            .is_some_and(|hints| !is_for_own_zone(hints, given))
         || conditions.is_some_and(|c| c.serving.is_some() || c.terminating.is_some());
     if has_other_fields || IpFamily::of(address) != family {
         return None;
@@ -119,5 +122,10 @@ fn endpoint(given: &Endpoint, family: IpFamily) -> Option<SliceEndpoint> {
         ready: conditions.and_then(|c| c.ready)?,
         hostname: given.hostname.clone(),
         zone: given.zone.as_deref().map(str::parse).transpose().ok()?,
+        has_zone_hint: given.hints.is_some(),
     })
+}
+
+fn is_for_own_zone(hints: &EndpointHints, endpoint: &Endpoint) -> bool {
+    matches!(hints.for_zones.as_deref(), Some([only]) if Some(&only.name) == endpoint.zone.as_ref())
 }

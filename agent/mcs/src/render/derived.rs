@@ -6,7 +6,9 @@ use serde_json::{Value, json};
 use super::{hash, import, name_metadata, object, owned_metadata, put};
 use crate::action::Owner;
 use crate::content::{DerivedContent, DerivedKind};
-use crate::names::{DIRECT, MANAGED_BY, MANAGED_BY_VALUE, MCS_SERVICE_NAME, VIP_CLASS};
+use crate::names::{
+    DIRECT, MANAGED_BY, MANAGED_BY_VALUE, MCS_SERVICE_NAME, TOPOLOGY_MODE, VIP_CLASS,
+};
 use crate::observed::{McsVersion, ObjectName};
 
 /// The value of the annotation `isthmus.dev/content` after `content` was applied.
@@ -68,7 +70,16 @@ fn spec(content: &DerivedContent) -> Value {
         );
     }
 
-    json!({ "metadata": { "labels": labels }, "spec": spec })
+    let mut metadata = json!({ "labels": labels });
+    if content.prefers_zone {
+        put(
+            &mut metadata,
+            "annotations",
+            Some(json!({ TOPOLOGY_MODE: "Auto" })),
+        );
+    }
+
+    json!({ "metadata": metadata, "spec": spec })
 }
 
 pub(super) fn status(name: &ObjectName, content: &DerivedContent) -> Value {

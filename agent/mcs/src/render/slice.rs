@@ -78,5 +78,15 @@ fn endpoint(endpoint: &SliceEndpoint) -> Value {
         "zone",
         endpoint.zone.as_ref().map(|zone| zone.as_str()),
     );
+
+    if let Some(zone) = &endpoint.zone
+        && endpoint.has_zone_hint
+    {
+        put(
+            &mut body,
+            "hints",
+            Some(json!({ "forZones": [{ "name": zone.as_str() }] })),
+        );
+    }
     body
 }

@@ -4,6 +4,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_data_plane::GatewayZones;
 use agent_imports::pod_access::{AddressMode, DirectEndpoint, LocalPath, ServiceAccess, Withheld};
 use federation_model::export::Protocol;
 use serde_json::{Value, json};
@@ -316,6 +317,7 @@ fn slices_list_preferred_pods_for_their_ports_and_the_gateways_for_the_others() 
             .collect();
 
         let pod = DirectEndpoint {
+            zone: None,
             address: "10.1.0.1".parse().unwrap(),
             hostname: None,
             ports,
@@ -361,6 +363,7 @@ fn network_policy_and_pods_apply_before_the_catalog_is_confirmed() {
     .into();
 
     let pod = DirectEndpoint {
+        zone: None,
         address: "10.1.0.1".parse().unwrap(),
         hostname: None,
         ports,
@@ -406,4 +409,30 @@ fn ports_have_the_names_of_the_import_unless_they_already_have_numbered_names() 
     assert_eq!(names(&store, READABLE), ["p80", "b"]);
     assert_eq!(names(&store, SLICE), ["p80", "b"]);
     assert_eq!(ports_in_use(&store.observe()), *input.listen_ports);
+}
+
+#[test]
+fn slices_have_zone_hints_only_while_the_import_and_the_installation_prefer_zones() {
+    let mode = AddressMode::ClusterIp { keep_vips: false };
+    let (mut input, mut store) = cluster("age: 1, distribution: PreferSameZone", mode);
+    let gateway = "10.1.0.7".parse().unwrap();
+    input.gateways = [gateway].into();
+    let zones = GatewayZones {
+        by_address: [(gateway, "a".parse().unwrap())].into(),
+        ..GatewayZones::default()
+    };
+
+    let hinted = json!([{ "forZones": [{ "name": "a" }] }, "Auto"]);
+    for (zones, expected) in [(Some(zones.into()), hinted), (None, json!([null, null]))] {
+        Arc::make_mut(&mut input.plan).pod_access.gateway_zones = zones;
+        store.reconcile(&input);
+
+        let hints = field(&store, SLICE, "/endpoints/0/hints");
+        let mode = field(
+            &store,
+            READABLE,
+            "/metadata/annotations/service.kubernetes.io~1topology-mode",
+        );
+        assert_eq!(json!([hints, mode]), expected);
+    }
 }

@@ -79,6 +79,13 @@ impl Problem {
                 kind: FailureKind::TrustIncomplete | FailureKind::NameConstraintsMissing,
                 ..
             }) => "isthmus trust status".to_owned(),
+            Self::Local(LocalFailure {
+                kind:
+                    FailureKind::NodeUnreachable
+                    | FailureKind::ReplicasShareNode
+                    | FailureKind::ZoneWithoutGateway,
+                ..
+            }) => "kubectl -n isthmus-system get pods -o wide".to_owned(),
             Self::Local(_) | Self::AgentOutdated { .. } => {
                 "kubectl -n isthmus-system logs -l app.kubernetes.io/name=isthmus-agent".to_owned()
             }

@@ -36,6 +36,8 @@ pub(in crate::app) struct KubernetesPlanner {
     pub(in crate::app) clusterset: TrustDomain,
     /// Whether the MCS controller runs.
     pub(in crate::app) writes_imports: bool,
+    /// Whether pods without a proxy follow `trafficDistribution`.
+    pub(in crate::app) prefers_zones: bool,
     pub(in crate::app) families: Vec<IpFamily>,
     pub(in crate::app) gateways: watch::Receiver<Arc<LocalGateways>>,
     pub(in crate::app) observed: watch::Receiver<Arc<ObservedObjects>>,
@@ -275,7 +277,7 @@ impl KubernetesPlanner {
         view_confirmed: bool,
     ) {
         self.objects_complete |= self.observed.borrow().complete;
-        let gateways = Arc::clone(&self.gateways.borrow_and_update());
+        let gateways = Arc::clone(&self.gateways.borrow());
         self.metrics
             .set_gateways(gateways.ready.len(), gateways.external.len());
 

@@ -84,6 +84,7 @@ impl PodAccessTracker {
         PodAccess {
             mode: self.mode,
             services: self.services.clone(),
+            gateway_zones: None,
         }
     }
 

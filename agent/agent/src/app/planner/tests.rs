@@ -71,6 +71,7 @@ fn fixture() -> Fixture {
         last_saved: None,
         gateways_known: false,
         objects_complete: false,
+        prefers_zones: false,
         pod_access: PodAccessTracker::new(Default::default(), false),
         direct: Arc::default(),
         remote: Arc::default(),

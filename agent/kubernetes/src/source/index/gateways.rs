@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use agent_data_plane::GatewayZones;
 use agent_objects::ObjectKey;
 use federation_model::cluster::MAX_GATEWAYS;
-use federation_model::{Gateway, NamedGateway, ServiceId};
+use federation_model::{Gateway, NamedGateway, ServiceId, Zone};
 use k8s_openapi::api::core::v1::{Service, ServicePort};
 
 use crate::source::LocalGateways;
-use crate::source::kinds::{LeanSlice, LoadBalancer, Node};
+use crate::source::kinds::{LeanEndpoint, LeanSlice, LoadBalancer, Node};
 
 /// The port on which gateways accept mTLS from other clusters.
 const MTLS_PORT: i32 = 15443;
@@ -82,6 +83,7 @@ impl GatewayIndex {
 
         let ready = self.ready().map(|(address, ..)| address).collect();
 
+        let zones = Arc::new(self.zones());
         let external = match &self.service {
             None => Err(format!("there is no Service {id} for the gateways")),
             Some((service, balancer)) => match self.kind() {
@@ -103,6 +105,7 @@ impl GatewayIndex {
         match external {
             _ if !named.is_empty() => LocalGateways {
                 ready,
+                zones,
                 named,
                 ..LocalGateways::default()
             },
@@ -112,12 +115,14 @@ impl GatewayIndex {
                 external.truncate(MAX_GATEWAYS);
                 LocalGateways {
                     ready,
+                    zones,
                     external,
                     ..LocalGateways::default()
                 }
             }
             Err(problem) => LocalGateways {
                 ready,
+                zones,
                 problem: Some(problem),
                 ..LocalGateways::default()
             },
@@ -134,7 +139,7 @@ impl GatewayIndex {
     }
 
     /// Ready endpoints, with the slice that each is in.
-    fn ready(&self) -> impl Iterator<Item = (IpAddr, &LeanSlice, Option<&str>, Option<&str>)> {
+    fn ready(&self) -> impl Iterator<Item = (IpAddr, &LeanSlice, &LeanEndpoint)> {
         self.slices.values().flat_map(|slice| {
             let ready = slice
                 .endpoints
@@ -143,23 +148,37 @@ impl GatewayIndex {
 
             ready.filter_map(move |endpoint| {
                 let address = endpoint.addresses.first()?.parse().ok()?;
-                Some((
-                    address,
-                    slice,
-                    endpoint.node_name.as_deref(),
-                    endpoint.zone.as_deref(),
-                ))
+                Some((address, slice, endpoint))
             })
         })
+    }
+
+    fn zones(&self) -> GatewayZones {
+        let mut zones = GatewayZones::default();
+        for (address, _, endpoint) in self.ready() {
+            let Some(zone) = endpoint
+                .zone
+                .as_ref()
+                .and_then(|it| it.parse::<Zone>().ok())
+            else {
+                continue;
+            };
+
+            if let Some(name) = &endpoint.target_ref.name {
+                zones.by_name.insert(name.to_string(), zone.clone());
+            }
+            zones.by_address.insert(address, zone);
+        }
+        zones
     }
 
     /// Pod addresses, for networks in which clusters can reach each other's pods.
     fn pods(&self, service: &Service) -> Vec<Gateway> {
         let name = mtls(service).and_then(|port| port.name.as_deref());
-        let each = self.ready().filter_map(|(address, slice, _, zone)| {
+        let each = self.ready().filter_map(|(address, slice, endpoint)| {
             let named = slice.ports.iter().find(|port| port.name.as_deref() == name);
             let port = u16::try_from(named.and_then(|port| port.port).unwrap_or(MTLS_PORT)).ok()?;
-            let zone = zone.and_then(|zone| zone.parse().ok());
+            let zone = endpoint.zone.as_ref().and_then(|zone| zone.parse().ok());
             Some(Gateway {
                 address: SocketAddr::new(address, port),
                 zone,
@@ -183,8 +202,10 @@ impl GatewayIndex {
             == Some("Local");
 
         // With externalTrafficPolicy Local, nodes without a gateway drop the traffic.
-        let with_gateway: BTreeSet<&str> =
-            self.ready().filter_map(|(_, _, node, _)| node).collect();
+        let with_gateway: BTreeSet<&str> = self
+            .ready()
+            .filter_map(|(.., endpoint)| endpoint.node_name.as_deref())
+            .collect();
 
         // A node port also works on nodes that are excluded from load balancers, such as the only
         // node of a cluster.

@@ -77,6 +77,9 @@ pub(in crate::source) struct LeanEndpoint {
 pub(in crate::source) struct LeanReference {
     #[serde(default)]
     uid: Option<Box<str>>,
+    /// Kept only for the slices of the gateways.
+    #[serde(default)]
+    pub(in crate::source) name: Option<Box<str>>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
@@ -176,7 +179,7 @@ impl WatchedKind for EndpointSlices {
             index.slice_changed(&key, exportable.as_ref().map(|(service, _)| service));
 
             let local = match exportable {
-                Some((service, lean)) => index.local.set_slice(&key, service, lean.without_nodes()),
+                Some((service, lean)) => index.local.set_slice(&key, service, lean.without_names()),
                 None => index.local.remove_slice(&key),
             };
 
@@ -313,6 +316,7 @@ impl LeanSlice {
                 zone: text(&endpoint.zone),
                 target_ref: LeanReference {
                     uid: endpoint.target_ref.as_ref().and_then(|pod| text(&pod.uid)),
+                    name: None,
                 },
                 node_name: None,
             });
@@ -324,10 +328,11 @@ impl LeanSlice {
         }
     }
 
-    /// Drops the nodes of the endpoints.
-    pub(in crate::source) fn without_nodes(mut self) -> Self {
+    /// Drops the names of the nodes and pods.
+    pub(in crate::source) fn without_names(mut self) -> Self {
         for endpoint in &mut self.endpoints {
             endpoint.node_name = None;
+            endpoint.target_ref.name = None;
         }
         self
     }

@@ -71,7 +71,7 @@ fn slice_keeps_only_what_exports_need() {
     });
 
     assert_eq!(serde_json::to_value(&slice).unwrap(), kept);
-    assert_eq!(LeanSlice::from_slice(&slice), lean.without_nodes());
+    assert_eq!(LeanSlice::from_slice(&slice), lean.without_names());
 }
 
 #[test]
