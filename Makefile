@@ -151,6 +151,8 @@ pod-tests:
 $(POD_PARTS): optimized
 	@ISTHMUS_REQUIRE=all $(PYTEST) --binaries=$(abspath $(TARGET))/optimized --junitxml=$(abspath $(TARGET))/soak/$@/junit.xml \
 		$(if $(BOOKINFO),--bookinfo=$(abspath $(BOOKINFO))) $(if $(CERT_MANAGER),--cert-manager=$(abspath $(CERT_MANAGER))) \
+		$(if $(ISTIOD),--istiod=$(abspath $(ISTIOD))) $(if $(METALLB),--metallb=$(abspath $(METALLB))) \
+		$(if $(POLICY_ENGINE),--policy-engine=$(abspath $(POLICY_ENGINE))) \
 		-m '$(if $(filter slow,$@),install or slow,$(subst -,_,$@))' $(ARGS)
 
 # Telemetry changes all filter chains, so the tests of routes and policies run with it too.

@@ -1,6 +1,6 @@
 # Runs each part of `make verify` in a job of its own, each week and for each release. A part that lacks outside software fails.
 # The repository needs the variable SUITES_URL, the address of a .tar.gz file with the software that CONTRIBUTING.md lists:
-# the directories bookinfo and cert-manager, and the test binaries mcs.test and gateway.test.
+# the directories bookinfo, cert-manager, istiod and metallb, and the binaries kube-router, mcs.test and gateway.test.
 name: verify
 
 on:
@@ -56,10 +56,10 @@ jobs:
           sudo rm -rf /usr/local/lib/android /usr/share/dotnet
           sudo sysctl fs.inotify.max_user_instances=512
           sudo apt-get update
-          sudo apt-get install --yes docker-registry faketime nftables qemu-user-static squid
+          sudo apt-get install --yes docker-registry faketime ipset nftables qemu-user-static squid
 
       - name: Download the outside suites
-        if: contains(fromJSON('["bookinfo", "cert-manager", "conformance", "gateway-conformance"]'), matrix.part)
+        if: contains(fromJSON('["bookinfo", "cert-manager", "cert-manager-recovery", "conformance", "gateway-conformance", "istiod", "metallb", "policy-engine"]'), matrix.part)
         env:
           SUITES_URL: ${{ vars.SUITES_URL }}
         run: |
@@ -67,6 +67,9 @@ jobs:
           {
             echo "BOOKINFO=$RUNNER_TEMP/bookinfo"
             echo "CERT_MANAGER=$RUNNER_TEMP/cert-manager"
+            echo "ISTIOD=$RUNNER_TEMP/istiod"
+            echo "METALLB=$RUNNER_TEMP/metallb"
+            echo "POLICY_ENGINE=$RUNNER_TEMP/kube-router"
             echo "MCS_SUITE=$RUNNER_TEMP/mcs.test"
             echo "GATEWAY_SUITE=$RUNNER_TEMP/gateway.test"
           } >>"$GITHUB_ENV"

@@ -43,6 +43,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption("--all-cases", action="store_true", help="in the phase nat, test all behaviors and all kinds of rules")
     group.addoption("--bookinfo", type=Path, metavar="DIR", help="the directory samples/bookinfo of Istio's repository")
     group.addoption("--cert-manager", type=Path, metavar="DIR", help="see soak/test_cert_manager.py")
+    group.addoption("--istiod", type=Path, metavar="DIR", help="see soak/test_istiod.py")
+    group.addoption("--metallb", type=Path, metavar="DIR", help="see soak/test_metallb.py")
+    group.addoption("--policy-engine", type=Path, metavar="FILE", help="see soak/test_policy_engine.py")
 
 
 def soak_marker(file: Path) -> str:

@@ -68,9 +68,11 @@ def phase(name: str, lab: Lab = Lab.SHARED) -> Part:
     return on_pods(name, f"{name.replace('-', '_')} and not slow and not soak", lab)
 
 
-def with_directory(name: str, variable: str) -> Part:
-    directory = Path(os.environ.get(variable, "")).resolve()
-    return on_pods(name, options=(f"--{name}={directory}",), variables=(variable,))
+def with_software(name: str, variable: str, lab: Lab = Lab.SHARED, programs: tuple[str, ...] = ()) -> Part:
+    """The option of the tests has the name of the variable."""
+    option = variable.lower().replace("_", "-")
+    path = Path(os.environ.get(variable, "")).resolve()
+    return on_pods(name, lab=lab, options=(f"--{option}={path}",), programs=programs, variables=(variable,))
 
 
 def upgrade_from(name: str, markers: str, commit: str, options: Command = ()) -> Part:
@@ -113,10 +115,12 @@ SOAK_IN_SHARED_LAB = [
     on_pods("alerts"),
     on_pods("outages"),
     on_pods("large-mesh"),
-    with_directory("cert-manager", "CERT_MANAGER"),
+    with_software("metallb", "METALLB"),
+    with_software("cert-manager", "CERT_MANAGER"),
     on_pods("churn"),
     on_pods("ageing", programs=("faketime",)),
-    with_directory("bookinfo", "BOOKINFO"),
+    with_software("bookinfo", "BOOKINFO"),
+    with_software("policy-engine", "POLICY_ENGINE", programs=("iptables", "ipset")),
 ]
 E2E_IN_OWN_LABS = [
     upgrade_from("upgrade", "upgrade", PREVIOUS_RELEASE),
@@ -127,6 +131,9 @@ E2E_IN_OWN_LABS = [
 RELEASES = [earlier_release("0.3", "4688807e"), earlier_release("0.2", "ba4e20ca"), earlier_release("0.1", "db25686")]
 SOAK_IN_OWN_LABS = [
     *(on_pods(name, lab=Lab.OWN) for name in ("tutorial", "install-guides", "three-clusters", "two-nats", "ipv6-only")),
+    *(on_pods(name, lab=Lab.OWN) for name in ("three-nodes", "slow-load-balancer")),
+    with_software("cert-manager-recovery", "CERT_MANAGER", Lab.OWN),
+    with_software("istiod", "ISTIOD", Lab.OWN),
     *RELEASES,
     on_pods("publish", lab=Lab.OWN, programs=("docker-registry", "qemu-aarch64-static", "cosign")),
     conformance("conformance", "MCS_SUITE"),

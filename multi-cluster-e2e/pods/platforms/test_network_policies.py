@@ -1,26 +1,21 @@
 """NetworkPolicies hold under both names of a service, and the policies that the CLI prints are enough."""
 
 import json
-import shlex
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
 
 import pytest
 
-from support import cli, guides
+from support import cli
 from support.callers import LOCAL, LOCAL_PLAIN, REMOTE, REMOTE_PLAIN, Caller
 from support.components import AGENT, GATEWAY, leader, pods_of
 from support.fake_cni import enforced
-from support.lab import MESHED, PLAIN, SYSTEM, Json, applied, apply, host, kubectl, wait_for
+from support.lab import MESHED, PLAIN, SYSTEM, applied, apply, host, kubectl, wait_for
+from support.network_policies import deny_all, printed_policies, reaches
 from support.resources import admitting, resource, server, wait_reachable
-from workload import HTTP
 
 pytestmark = pytest.mark.usefixtures("sidecar_pods")
-
-
-def reaches(caller: Caller, name: str, port: int = HTTP) -> bool:
-    return isinstance(caller.call("responder", name, "", "/", port), str)
 
 
 def gateway_of(service: str, namespace: str) -> tuple[str, int]:
@@ -88,20 +83,11 @@ def test_isolated_service_fails_over_and_returns() -> None:
         wait_for(partial(served_by, "west"), True)
 
 
-def printed_policies(namespace: str, cluster: str, *options: str) -> list[Json]:
-    [command] = [
-        line for block in guides.blocks("operations/network-policies.md") for line in block.splitlines() if " apply " in line
-    ]
-    arguments = shlex.split(command.partition("|")[0].replace("shop", namespace))[1:]
-    return list(cli.report(*arguments, f"--context=kind-{cluster}", *options)["items"])
-
-
 @contextmanager
 def default_deny(namespace: str, *options: str, with_policies: bool = True) -> Iterator[None]:
-    deny = resource("NetworkPolicy", "deny", namespace, podSelector={}, policyTypes=["Ingress", "Egress"])
     with ExitStack() as stack:
         for cluster in ("west", "east"):
-            stack.enter_context(applied(deny, cluster=cluster))
+            stack.enter_context(applied(deny_all(namespace), cluster=cluster))
             if with_policies:
                 stack.enter_context(applied(*printed_policies(namespace, cluster, *options), cluster=cluster))
             stack.enter_context(enforced(namespace, cluster))

@@ -5,42 +5,33 @@
 """
 
 import json
-import subprocess
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
+from support import neighbors
 from support.certificates import create_root, issuer_of_ca, secret
-from support.cli import WEST, isthmus
+from support.cli import WEST, isthmus, problems, report
 from support.components import AGENT
-from support.lab import STATE, SYSTEM, applied, kubectl, wait_for
+from support.lab import SYSTEM, applied, kubectl, wait_for
 from support.load import load
 
 CA = "isthmus-cluster-ca"
 CERTIFICATE = ("-n", SYSTEM, "patch", "certificate", CA, "--type=merge", "--patch")
 
 
-@pytest.fixture(scope="module", autouse=True)
-def cert_manager(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
-    assert request.config.option.cert_manager, "name a directory with --cert-manager"
-    request.getfixturevalue("load_pods")
-    source, directory = request.config.option.cert_manager, tmp_path_factory.mktemp("cert-manager")
+@pytest.fixture(scope="module")
+def source(request: pytest.FixtureRequest, load_pods: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+    """The cluster has the CRDs and the Issuer `root`."""
+    source = neighbors.path_in(request, "--cert-manager")
+    directory = tmp_path_factory.mktemp("cert-manager")
+    create_root(directory, "Root of cert-manager")
+
     kubectl("apply", "--server-side", "-f", str(source / "crds"))
     kubectl("wait", "--for=condition=Established", "crd", "--all")
-    (directory / "config").write_text(kubectl("config", "view", "--raw", "--minify"))
-    create_root(directory, "Root of cert-manager")
-    files = {"tls.crt": (directory / "root-cert.pem").read_text(), "tls.key": (directory / "root-key.pem").read_text()}
-    metadata = {"name": "root", "namespace": SYSTEM}
-    root = {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": files}
-    issuer = {"apiVersion": "cert-manager.io/v1", "kind": "Issuer", "metadata": metadata, "spec": {"ca": {"secretName": "root"}}}
-    listen = [f"--{name}-listen-address=127.0.0.1:0" for name in ("metrics", "internal-healthz")]
-    with (STATE / "cert-manager.log").open("w") as log, applied(root, issuer):
-        controller = subprocess.Popen(
-            [source / "controller", f"--kubeconfig={directory}/config", "--leader-elect=false", *listen], stderr=log
-        )
-        yield
-        controller.kill()
-        controller.wait()
+    with applied(*neighbors.ca_issuer("root", directory / "root-cert.pem", directory / "root-key.pem")):
+        yield source
 
 
 def renew(rotation_policy: str, hours: int) -> None:
@@ -55,8 +46,8 @@ def uses_the_secret() -> bool:
     return secret(AGENT, "west")["ca.pem"].splitlines()[:9] == secret(CA, "west")["tls.crt"].splitlines()[:9]
 
 
-def test_cluster_changes_to_cert_manager_and_follows_its_renewals() -> None:
-    with load(creates_pods=False) as results:
+def test_cluster_changes_to_cert_manager_and_follows_its_renewals(source: Path) -> None:
+    with neighbors.cert_manager(source, "west"), load(creates_pods=False) as results:
         isthmus("join", WEST, "--set=agent.ca.issuerRef.name=root,agent.ca.duration=24h")
         wait_for(lambda: "cert-manager" in issuer_of_ca("west"), True, 400)
         first_key = secret(AGENT, "west")["ca.key"]
@@ -65,3 +56,18 @@ def test_cluster_changes_to_cert_manager_and_follows_its_renewals() -> None:
         renew("Always", 72)
         assert secret(AGENT, "west")["ca.key"] != first_key
     assert not results.failed("request", "lookup")
+
+
+def name_constraints() -> list[str | None]:
+    [west] = (domain for domain in report("trust", "status")["domains"] if domain["clusters"] == ["west"])
+    return [ca["name_constraints"] for ca in west["authorities"] if "name_constraints" in ca]
+
+
+def test_check_reports_an_issuer_that_drops_the_name_constraints(source: Path) -> None:
+    wait_for(lambda: "cluster.local" in str(name_constraints()), True)
+    assert "name_constraints_missing" not in problems()
+
+    with neighbors.cert_manager(source, "west", "--feature-gates=NameConstraints=false"):
+        renew("Never", 96)
+    wait_for(lambda: "name_constraints_missing" in problems(), True)
+    assert name_constraints() == ["none"]

@@ -54,9 +54,9 @@ class Results:
         return ", ".join(f"{len(self.failed(kind))} of {count} {kind}s failed" for kind, count in sorted(self.counts.items()))
 
 
-def set_up() -> None:
+def set_up(paths: Paths = BETWEEN_CLUSTERS) -> None:
     """Each cluster gets a server with its name. All applications and CoreDNS stay on the control plane, so that the worker can fail."""
-    for caller in BETWEEN_CLUSTERS:
+    for caller in paths:
         pods, service, export = resources.server(caller.cluster, caller.namespace, resources=resources.CPU_SHARE)
         pods["spec"]["template"]["spec"]["nodeSelector"] = resources.ON_CONTROL_PLANE
         pods["spec"]["template"]["metadata"]["annotations"] = resources.PROXY_CPU_SHARE
@@ -72,7 +72,7 @@ def set_up() -> None:
         )
     pinned = json.dumps({"spec": {"template": {"spec": {"nodeSelector": resources.ON_CONTROL_PLANE}}}})
     kubectl("-n", "kube-system", "patch", "deployment/coredns", "--patch", pinned)
-    for caller in BETWEEN_CLUSTERS:
+    for caller in paths:
         for namespace, name in ((caller.namespace, "client"), (caller.namespace, caller.cluster), ("kube-system", "coredns")):
             wait_ready(namespace, name, caller.cluster)
 

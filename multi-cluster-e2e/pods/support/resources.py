@@ -38,6 +38,8 @@ VERSIONS = {
     "security.istio.io/v1": ["AuthorizationPolicy", "PeerAuthentication", "RequestAuthentication"],
     "networking.istio.io/v1": ["DestinationRule", "ServiceEntry", "Sidecar", "VirtualService", "WorkloadGroup"],
     "isthmus.dev/v1alpha1": ["FailoverPolicy", "RateLimitPolicy", "TrafficOverride"],
+    "cert-manager.io/v1": ["Issuer"],
+    "metallb.io/v1beta1": ["IPAddressPool", "L2Advertisement"],
     "telemetry.istio.io/v1": ["Telemetry"],
     "gateway.networking.k8s.io/v1": ["Gateway", "HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "ReferenceGrant"],
 }
