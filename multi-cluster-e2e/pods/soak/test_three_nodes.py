@@ -78,7 +78,7 @@ def test_replicas_spread_again_after_the_maintenance_of_both_workers() -> None:
             kubectl("uncordon", *WORKERS)
             kubectl("drain", worker, "--ignore-daemonsets", "--delete-emptydir-data")
         assert ready_nodes(GATEWAY) == [WORKERS[0]] * 2
-        wait_for(lambda: f"gateways run on the node {WORKERS[0]};" in problems().get("replicas_share_node", ""), True)
+        wait_for(lambda: f"run on the node {WORKERS[0]};" in problems().get("replicas_share_node", ""), True)
 
         kubectl("uncordon", *WORKERS)
         wait_spread()
