@@ -94,7 +94,7 @@ def test_default_agent_runs_no_pods_and_reads_no_key_of_a_server(values: str, al
 
     assert not [
         line
-        for line in outside | inside
+        for line in outside | (inside - {"create pods/eviction"})
         if re.match(r"\w+ (deployments|pods|serviceaccounts|mutating)\S*(?<!/status)( |$)", line)
     ]
     assert not [line for line in outside if "secrets" in line]

@@ -36,7 +36,7 @@ def istio(request: pytest.FixtureRequest, lab: kind.Lab, tmp_path_factory: pytes
     proxy_image = f"library/{neighbors.image_with('proxy', proxy)}"
     small = "resources.requests.cpu=10m"
     values = [
-        f"image=library/{neighbors.image_with('istiod', source / 'pilot-discovery')},autoscaleEnabled=false,{small}",
+        f"image=library/{neighbors.image_with('istiod', source / 'pilot-discovery', user=1337)},autoscaleEnabled=false,{small}",
         f"global.proxy.image={proxy_image},global.proxy_init.image={proxy_image},global.proxy.{small}",
         "global.proxy.startupProbe.enabled=false,global.proxy.statusPort=0,sidecarInjectorWebhook.rewriteAppHTTPProbe=false",
     ]

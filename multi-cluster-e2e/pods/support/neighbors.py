@@ -19,12 +19,14 @@ def path_in(request: pytest.FixtureRequest, option: str) -> Path:
     return path
 
 
-def image_with(name: str, program: Path) -> str:
+def image_with(name: str, program: Path, user: int = 0) -> str:
     """Loads an image into the lab whose entry point is the program. It needs the image of the workload."""
     image = f"neighbor-{name}:kind"
     with tempfile.TemporaryDirectory() as directory:
         shutil.copy(program, f"{directory}/program")
-        Path(directory, "Dockerfile").write_text('FROM isthmus-workload:kind\nCOPY program /\nENTRYPOINT ["/program"]\n')
+        Path(directory, "Dockerfile").write_text(
+            f'FROM isthmus-workload:kind\nUSER {user}\nCOPY program /\nENTRYPOINT ["/program"]\n'
+        )
         docker("build", "--quiet", "--tag", image, directory)
     run(DEPLOY / "kind/load.sh", image)
     return image
