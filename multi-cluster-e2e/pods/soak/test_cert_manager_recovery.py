@@ -1,6 +1,7 @@
 """cert-manager holds the clusterset CA, as in docs/operations/gitops.md. See test_cert_manager.py for --cert-manager."""
 
 import re
+import shutil
 from functools import partial
 from pathlib import Path
 
@@ -8,12 +9,28 @@ import pytest
 import yaml
 
 from support import gitops, kind, neighbors
-from support.certificates import secret
+from support.certificates import create_root, secret
 from support.cli import WEST
 from support.gitops import Repository
 from support.lab import DEPLOY, ROOT, STATE, SYSTEM, Json, apply, kubectl, run, wait_for, wait_ready
 
 ISSUER = {"kind": "Issuer", "name": "clusterset"}
+
+
+def create_repository(directory: Path) -> Repository:
+    """Its credentials name the root in `directory`, which has no SPIFFE ID. Its secret store has no key of a CA."""
+    path = Repository.create(directory, ["east", "west"], servers=["east"]).path
+    repository = Repository(path, directory / "credentials")
+    repository.commit("values/servers.yaml", {"server": {"ca": {"issuerRef": ISSUER}}})
+
+    home = directory / "home-with-root"
+    (home / "ca").mkdir(parents=True)
+    shutil.copy(directory / "root-cert.pem", home / "ca/ca.pem")
+    for cluster in ("east", "west"):
+        written = run("isthmus", f"--home={home}", "gitops", "secrets", f"--cluster={cluster}", f"--secrets={repository.secrets}")
+        [hashed] = re.findall(r"[0-9a-f]{64}", written.stdout)
+        repository.declare({cluster: {"credentialSha256": hashed}})
+    return repository
 
 
 def operator_certificate() -> Json:
@@ -39,8 +56,8 @@ def test_operator_recovers_the_servers_with_only_a_certificate(
 ) -> None:
     source = neighbors.path_in(request, "--cert-manager")
     lab.create("--clusters", "east,west", "--empty")
-    repository = Repository.create(tmp_path, ["east", "west"], servers=["east"])
-    repository.commit("values/servers.yaml", {"server": {"ca": {"issuerRef": ISSUER}}})
+    create_root(tmp_path, "Root of the company")
+    repository = create_repository(tmp_path)
     identity = tmp_path / "operator"
 
     def isthmus(*arguments: str) -> str:
@@ -51,17 +68,7 @@ def test_operator_recovers_the_servers_with_only_a_certificate(
         with neighbors.cert_manager(source, "east"):
             for cluster in ("east", "west"):
                 repository.deliver_secrets(cluster)
-                kubectl(
-                    "-n",
-                    SYSTEM,
-                    "delete",
-                    "secret",
-                    "isthmus-clusterset-ca",
-                    "isthmus-recovery",
-                    "--ignore-not-found",
-                    cluster=cluster,
-                )
-                apply(*neighbors.ca_issuer("clusterset", STATE / "ca/ca.pem", STATE / "ca/ca-key.pem"), cluster=cluster)
+                apply(*neighbors.ca_issuer("clusterset", tmp_path / "root-cert.pem", tmp_path / "root-key.pem"), cluster=cluster)
                 repository.sync(cluster)
             for cluster in ("east", "west"):
                 wait_ready(SYSTEM, "isthmus-gateway", cluster)
