@@ -55,7 +55,7 @@ async fn probe_all(http: &reqwest::Client, pods: Vec<SystemPod>, dns_pods: Vec<D
     let (pods, dns_nodes) = join(pods, dns_nodes).await;
     Round {
         pods: pods.into_iter().flatten().collect(),
-        reached_dns_nodes: dns_nodes.into_iter().flatten().collect(),
+        dns_nodes: dns_nodes.into_iter().collect(),
     }
 }
 
@@ -75,9 +75,9 @@ async fn probe_pod(http: &reqwest::Client, pod: SystemPod) -> Option<PodProbe> {
     Some(PodProbe { pod, outcome })
 }
 
-/// Returns the node if its pod is reachable.
-async fn probe_node(node: String, address: SocketAddr) -> Option<String> {
-    (connect(address).await != Outcome::Unreachable).then_some(node)
+/// Returns the node, and whether its pod is reachable.
+async fn probe_node(node: String, address: SocketAddr) -> (String, bool) {
+    (node, connect(address).await != Outcome::Unreachable)
 }
 
 /// What the kernel of a pod shows, if its process does not respond.

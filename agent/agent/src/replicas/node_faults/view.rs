@@ -21,7 +21,8 @@ const ROUNDS_AFTER_EVICTION: u32 = 300;
 #[derive(Debug, Default)]
 pub(super) struct Round {
     pub(super) pods: Vec<PodProbe>,
-    pub(super) reached_dns_nodes: BTreeSet<String>,
+    /// Whether the DNS pod of each probed node is reachable.
+    pub(super) dns_nodes: BTreeMap<String, bool>,
 }
 
 #[derive(Debug)]
@@ -63,6 +64,7 @@ pub(super) enum RemovalKind {
 pub(super) struct NetworkView {
     pods: BTreeMap<String, PodState>,
     nodes: BTreeMap<String, NodeState>,
+    dns_nodes: BTreeSet<String>,
     /// Whether the last round has reached a pod on another node.
     is_connected: bool,
     /// The nodes on which all pods hang.
@@ -107,8 +109,17 @@ impl NetworkView {
 
     fn record_nodes(&mut self, own_node: &str, round: &Round) {
         let probes = round.pods.iter().filter(|it| it.pod.uses_pod_network);
-        let mut reached = round.reached_dns_nodes.clone();
+        let mut reached = BTreeSet::new();
         let mut probed = BTreeSet::new();
+
+        self.dns_nodes
+            .retain(|node| round.dns_nodes.contains_key(node));
+        for (node, is_reachable) in &round.dns_nodes {
+            if *is_reachable && node != own_node {
+                self.dns_nodes.insert(node.clone());
+                reached.insert(node.clone());
+            }
+        }
 
         for PodProbe { pod, outcome } in probes {
             if *outcome != Outcome::Unreachable {
@@ -187,7 +198,10 @@ impl NetworkView {
 
     /// The ready pods that do not respond, and whose traffic another pod can take.
     pub(super) fn removals<'a>(&self, own: &SystemPod, pods: &'a [SystemPod]) -> Vec<Removal<'a>> {
-        if self.is_isolated(own, pods) {
+        // One fault of the local node is more likely than faults of two other nodes.
+        let other_nodes = BTreeSet::from_iter(self.nodes.keys().chain(&self.dns_nodes));
+        let may_be_isolated = !self.is_connected && other_nodes.len() > 1;
+        if may_be_isolated || self.is_isolated(own, pods) {
             return Vec::new();
         }
 

@@ -50,11 +50,13 @@ impl Cluster {
                 None => Outcome::Unreachable,
             },
         });
-        let dns_nodes = self.dns_nodes.iter().filter(|node| reaches(node));
+        let dns_nodes = self.dns_nodes.iter();
 
         Round {
             pods: pods.collect(),
-            reached_dns_nodes: dns_nodes.map(ToString::to_string).collect(),
+            dns_nodes: dns_nodes
+                .map(|node| ((*node).to_owned(), reaches(node)))
+                .collect(),
         }
     }
 
@@ -182,7 +184,15 @@ fn replicas_of_the_only_surviving_node_stay() {
     let mut cluster = Cluster::spread(&["c"]);
     cluster.dead_nodes = vec!["a", "c"];
     cluster.run(20);
-    assert_eq!(cluster.ready(), ["agent-b", "gateway-b"]);
+    assert!(cluster.pod("agent-b").is_ready && cluster.pod("gateway-b").is_ready);
+}
+
+#[test]
+fn only_agent_removes_no_gateway_while_its_own_node_is_cut_off() {
+    let mut cluster = Cluster::new(&["agent-a", "gateway-a", "gateway-b"], &["c"]);
+    cluster.broken_links = vec![["a", "b"], ["a", "c"]];
+    cluster.run(20);
+    assert!(cluster.removals.is_empty());
 }
 
 #[test]
