@@ -6,7 +6,6 @@ mod pool;
 mod session;
 
 use std::io;
-use std::mem::{replace, take};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -88,27 +87,32 @@ impl Pool {
                     Ok(stream) => {
                         let session: Arc<Session> = session;
                         let is_unreachable = matches!(stream, Err(NotOpened::Unreachable));
-
                         if is_unreachable && !attempts.is_empty() {
                             continue;
-                        } else if is_unreachable
-                            && take(&mut may_try_other_gateway)
-                            && let Some(other) = self.checkout_other_gateway(target, &session)
-                        {
-                            other
-                        } else {
+                        }
+
+                        let mut other = None;
+                        if is_unreachable && may_try_other_gateway {
+                            may_try_other_gateway = false;
+                            other = self.checkout_other_gateway(target, &session);
+                        }
+
+                        let Some(other) = other else {
                             self.add_spares(target);
                             return Ok(Opened::Stream(stream, session.server.clone()));
-                        }
+                        };
+                        other
                     }
                     Err(error) => {
                         self.remove(&session);
 
                         // All earlier sessions can have ended together, and a new one can have met
                         // a gateway that drains.
-                        if session.began_at >= started && replace(&mut has_new_session_failed, true) {
+                        let is_new = session.began_at >= started;
+                        if is_new && has_new_session_failed {
                             return Err(DialError::Connect(io::Error::other::<h2::Error>(error)));
                         }
+                        has_new_session_failed |= is_new;
 
                         latest.take_if(|latest| Arc::ptr_eq(latest, &session));
                         continue;
