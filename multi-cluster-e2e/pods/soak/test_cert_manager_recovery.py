@@ -79,7 +79,7 @@ def test_operator_recovers_the_servers_with_only_a_certificate(
         run(DEPLOY / "setup/kind-cluster.sh", "down", "east", "1", STATE / "config")
 
         recover = ("recover", WEST, f"--values={repository.path}/values/servers.yaml")
-        repository.commit_printed(isthmus(*recover))
+        repository.commit_printed(isthmus(*recover, "--dry-run"))
         repository.sync("west")
         assert "The new federation server runs" in isthmus(*recover)
         assert "demo/west" in isthmus("services")
