@@ -82,4 +82,4 @@ def test_operator_recovers_the_servers_with_only_a_certificate(
         repository.commit_printed(isthmus(*recover, "--dry-run"))
         repository.sync("west")
         assert "The new federation server runs" in isthmus(*recover)
-        assert "demo/west" in isthmus("services")
+        assert "west.demo" in isthmus("services")
