@@ -1,5 +1,6 @@
 //! `check`: fails while the clusterset has problems, for pipelines and probes.
 
+mod first_reports;
 mod recovery;
 
 use std::collections::BTreeSet;
@@ -156,7 +157,7 @@ async fn wait_for_health(client: &Client, options: Options) -> Result<Check, Fai
 
     let mut last_note = String::new();
     loop {
-        let result = status::fetch(client).await.map(|status| {
+        let result = first_reports::fetch_status(client).await.map(|status| {
             let voters = status
                 .servers
                 .iter()

@@ -99,7 +99,10 @@ async fn override_ends_a_fence_without_servers_and_is_reported_later() -> anyhow
     lab.save_manifest_text("south", "override.yaml", &manifest.stdout)?;
     wait_served(&lab, "south", "whoami", "west").await?;
 
+    // Only the reports of the agents tell the server about the overrides.
     lab.start("server-1").await?;
+    let first_check = run_isthmus(&lab, &["check"]).await?;
+    assert_ne!(first_check.code, Some(0), "{first_check}");
     wait_problem(&lab, "traffic_overridden").await?;
 
     stop_lab(&lab).await
