@@ -97,7 +97,12 @@ impl Spreading {
         let is_leader = self.role.borrow().writes();
         let (true, Some(pod)) = (is_leader, pod_to_move(&pods, &self.name)) else {
             schedule.movable_since = None;
-            send_if_changed(&self.problem, None);
+
+            // After an eviction, the problem lasts until the new pod is ready.
+            let is_moving = is_leader && schedule.evictions > 0 && pods.len() > 1;
+            if !is_moving {
+                send_if_changed(&self.problem, None);
+            }
             return IDLE_POLL_INTERVAL;
         };
 
