@@ -38,7 +38,8 @@ use crate::{probe, reverse};
 /// Longer than any drain. The deadline of the drain ends the wait.
 const NO_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3_600);
 /// Maximum time for connections to close after the drain deadline.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration =
+    crate::relay::LAST_EXCHANGE.saturating_add(Duration::from_millis(500));
 
 /// A gateway whose listeners are bound.
 #[derive(Debug)]

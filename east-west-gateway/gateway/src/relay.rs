@@ -8,6 +8,7 @@ use std::time::Duration;
 use east_west_gateway_data_path::copy::copy;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 
 pub mod flow;
 
@@ -16,6 +17,9 @@ pub use flow::{Activity, Flow};
 
 use crate::metrics::Bytes;
 use crate::tracker::{CloseReason, TrackedConnection};
+
+/// How long a connection can continue after the drain deadline.
+pub(crate) const LAST_EXCHANGE: Duration = Duration::from_secs(1);
 
 /// Time limits of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,6 +48,12 @@ pub enum RelayOutcome {
     Closed(CloseReason),
     /// One side failed or disconnected without a proper close.
     Failed(io::Error),
+}
+
+impl From<io::Result<()>> for RelayOutcome {
+    fn from(copied: io::Result<()>) -> Self {
+        copied.map_or_else(Self::Failed, |()| Self::Finished)
+    }
 }
 
 impl RelayOutcome {
@@ -112,15 +122,32 @@ pub(crate) fn flows<'a>(activity: &'a Activity, bytes: &'a Bytes) -> (Flow<'a>, 
 /// Runs `copy` until it ends or a limit is reached. It is a reference, because each function that
 /// owns a future adds its size once more.
 pub(crate) async fn run_with_limits(
-    copy: Pin<&mut impl Future<Output = io::Result<()>>>,
+    mut copy: Pin<&mut impl Future<Output = io::Result<()>>>,
     activity: &Activity,
     limits: &RelayLimits,
     tracked: &mut TrackedConnection,
 ) -> RelayOutcome {
+    let reason = tokio::select! {
+        reason = tracked.closed() => reason,
+        copied = copy.as_mut() => return copied.into(),
+        outcome = activity.expired(limits) => return outcome,
+    };
+
+    if reason == CloseReason::Draining {
+        return Box::pin(finish_exchange(copy, activity)).await;
+    }
+    RelayOutcome::Closed(reason)
+}
+
+/// Continues until the next response has ended. A client that reuses its connection then has no
+/// open request, and is least likely to be sending one.
+async fn finish_exchange(
+    copy: Pin<&mut impl Future<Output = io::Result<()>>>,
+    activity: &Activity,
+) -> RelayOutcome {
     tokio::select! {
-        reason = tracked.closed() => RelayOutcome::Closed(reason),
-        copied = copy => copied.map_or_else(RelayOutcome::Failed, |()| RelayOutcome::Finished),
-        outcome = activity.expired(limits) => outcome,
+        copied = copy => copied.into(),
+        _ = timeout(LAST_EXCHANGE, activity.next_response_ended()) => RelayOutcome::Closed(CloseReason::Draining),
     }
 }
 

@@ -14,11 +14,15 @@ use super::{RelayLimits, RelayOutcome};
 use crate::access_log::LoggedConnection;
 use crate::tracker::{PeerActivity, TrackedConnection};
 
+/// Data to the client, followed by this pause, counts as a complete response.
+const RESPONSE_PAUSE: Duration = Duration::from_millis(20);
+
 /// Time of the last traffic in either direction.
 #[derive(Debug)]
 pub struct Activity {
     start: Instant,
-    /// Milliseconds since `start`.
+    /// Twice the milliseconds since `start`, plus one if the data went to the client. A further
+    /// field would cost each idle connection a larger allocation.
     last: AtomicU64,
     /// Activity of the remote gateway, if the connection goes to one.
     peer_activity: Option<Arc<PeerActivity>>,
@@ -75,8 +79,10 @@ impl Activity {
                 .for_each(|counted| counted.moved(direction, bytes));
         }
 
-        let millis = u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX);
-        self.last.store(millis, Ordering::Relaxed);
+        let doubled = u64::try_from(2 * self.start.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let is_to_client = direction == Direction::ToClient;
+        self.last
+            .store(doubled | u64::from(is_to_client), Ordering::Relaxed);
 
         match (&self.peer_activity, direction) {
             (None, _) => {}
@@ -86,7 +92,23 @@ impl Activity {
     }
 
     fn last(&self) -> Instant {
-        self.start + Duration::from_millis(self.last.load(Ordering::Relaxed))
+        self.start + Duration::from_millis(self.last.load(Ordering::Relaxed) / 2)
+    }
+
+    /// Waits for new data to the client that a pause follows.
+    pub(super) async fn next_response_ended(&self) {
+        let first = self.last.load(Ordering::Relaxed);
+
+        let mut before = first;
+        loop {
+            tokio::time::sleep(RESPONSE_PAUSE).await;
+            let last = self.last.load(Ordering::Relaxed);
+            let is_new_response = last != first && last % 2 == 1;
+            if is_new_response && last == before {
+                return;
+            }
+            before = last;
+        }
     }
 
     /// Waits until a limit is reached.

@@ -182,3 +182,38 @@ async fn relay_ends_when_tracker_closes_connection() {
     ));
     assert_eq!(outcome.label(), "draining");
 }
+
+#[tokio::test(start_paused = true)]
+async fn stopping_gateway_closes_a_connection_after_its_response() {
+    let (mut client, mut near) = tokio::io::duplex(64);
+    let (mut server, mut far) = tokio::io::duplex(64);
+    let tracker = ConnectionTracker::default();
+    let mut connection = tracked(&tracker);
+    let relayed = tokio::spawn(async move {
+        relay(
+            &mut near,
+            &mut far,
+            &bytes(),
+            &LIMITS,
+            &mut connection,
+            |_, _| (),
+        )
+        .await
+    });
+
+    client.write_u8(1).await.unwrap();
+    server.read_u8().await.unwrap();
+    tracker.close_all(CloseReason::Draining);
+    let deadline = tokio::time::Instant::now();
+
+    tokio::time::sleep(LAST_EXCHANGE / 2).await;
+    server.write_u8(2).await.unwrap();
+    assert_eq!(client.read_u8().await.unwrap(), 2);
+
+    let outcome = relayed.await.unwrap();
+    assert!(matches!(
+        outcome,
+        RelayOutcome::Closed(CloseReason::Draining)
+    ));
+    assert!(deadline.elapsed() < LAST_EXCHANGE);
+}
