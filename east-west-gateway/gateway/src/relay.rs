@@ -121,22 +121,28 @@ pub(crate) fn flows<'a>(activity: &'a Activity, bytes: &'a Bytes) -> (Flow<'a>, 
 
 /// Runs `copy` until it ends or a limit is reached. It is a reference, because each function that
 /// owns a future adds its size once more.
-pub(crate) async fn run_with_limits(
+#[allow(
+    clippy::manual_async_fn,
+    reason = "an `async` function holds its arguments twice"
+)]
+pub(crate) fn run_with_limits(
     mut copy: Pin<&mut impl Future<Output = io::Result<()>>>,
     activity: &Activity,
     limits: &RelayLimits,
     tracked: &mut TrackedConnection,
-) -> RelayOutcome {
-    let reason = tokio::select! {
-        reason = tracked.closed() => reason,
-        copied = copy.as_mut() => return copied.into(),
-        outcome = activity.expired(limits) => return outcome,
-    };
+) -> impl Future<Output = RelayOutcome> {
+    async move {
+        let reason = tokio::select! {
+            reason = tracked.closed() => reason,
+            copied = copy.as_mut() => return copied.into(),
+            outcome = activity.expired(limits) => return outcome,
+        };
 
-    if reason == CloseReason::Draining {
-        return Box::pin(finish_exchange(copy, activity)).await;
+        if reason == CloseReason::Draining {
+            return Box::pin(finish_exchange(copy, activity)).await;
+        }
+        RelayOutcome::Closed(reason)
     }
-    RelayOutcome::Closed(reason)
 }
 
 /// Continues until the next response has ended. A client that reuses its connection then has no
@@ -145,9 +151,11 @@ async fn finish_exchange(
     copy: Pin<&mut impl Future<Output = io::Result<()>>>,
     activity: &Activity,
 ) -> RelayOutcome {
+    let answered = timeout(LAST_EXCHANGE, activity.next_response_ended());
+
     tokio::select! {
         copied = copy => copied.into(),
-        _ = timeout(LAST_EXCHANGE, activity.next_response_ended()) => RelayOutcome::Closed(CloseReason::Draining),
+        _ = answered => RelayOutcome::Closed(CloseReason::Draining),
     }
 }
 
