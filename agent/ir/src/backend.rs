@@ -73,6 +73,8 @@ pub struct Backend {
     pub sources: Vec<Source>,
     /// Whether its endpoints can be in other clusters.
     pub spans_clusters: bool,
+    /// Whether an Envoy may keep idle HTTP/1.1 connections to endpoints that have their own pool.
+    pub may_keep_connections: bool,
     /// The contents of the Secret that its DestinationRule names. With an error, it has no
     /// endpoints.
     pub credentials: Result<Credentials, SecretError>,
@@ -123,6 +125,7 @@ impl Backend {
     pub fn new(id: BackendId, port: PortEndpoints, policy: TrafficPolicy) -> Self {
         Self {
             spans_clusters: id.domain == Domain::Clusterset,
+            may_keep_connections: true,
             credentials: Ok(Credentials::default()),
             secret_namespace: None,
             id,

@@ -12,7 +12,7 @@ use std::time::Duration;
 use agent_data_plane::{DEFAULT_CONNECT_TIMEOUT, Via};
 use federation_model::{AppProtocol, ClusterId, SpiffeId, Zone};
 
-use crate::Workload;
+use crate::{DataPlaneMode, Workload};
 
 pub use self::remote::RemoteEndpoint;
 pub use self::revoked::RevokedIds;
@@ -88,6 +88,23 @@ impl Endpoint {
             }
             _ => self.address,
         }
+    }
+
+    /// Whether a sidecar terminates mTLS. It has its own HTTP connections to the application, and
+    /// does not forward their end to the client.
+    pub fn has_sidecar(&self) -> bool {
+        match (&self.remote, &self.workload) {
+            (Some(remote), _) => {
+                remote.class.identity.is_some() && remote.class.keeps_connections()
+            }
+            (None, Some(pod)) => self.via != Via::Plain && pod.mode == DataPlaneMode::Sidecar,
+            (None, None) => false,
+        }
+    }
+
+    /// See [`RemoteEndpoint::is_outdated`].
+    pub fn is_outdated(&self) -> bool {
+        self.remote.as_ref().is_some_and(|it| it.is_outdated)
     }
 
     /// What a client connects to: its address, or the gateways of a listed endpoint.

@@ -1,9 +1,11 @@
-//! `NetworkPolicy`: only which pods it isolates from incoming connections. The CNI enforces its
+//! `NetworkPolicy`: only which pods it isolates, and whether it has changed. The CNI enforces its
 //! rules.
 
 use std::collections::BTreeMap;
 
+use federation_model::endpoint_list::stable_hash;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::{Document, Finding, Kind, LabelSelector, Resource};
 
@@ -13,17 +15,31 @@ use crate::{Document, Finding, Kind, LabelSelector, Resource};
 pub struct NetworkPolicy {
     pod_selector: Option<LabelSelector>,
     policy_types: Option<Vec<String>>,
+    /// Makes two versions with different rules unequal.
+    spec_hash: u64,
 }
 
 impl NetworkPolicy {
     /// Whether it can restrict the connections to the pods of a Service with this selector.
     pub fn may_isolate(&self, service_selector: &BTreeMap<String, String>) -> bool {
-        let types = self.policy_types.as_deref().unwrap_or_default();
-        (types.is_empty() || types.iter().any(|kind| kind == "Ingress"))
+        self.restricts_ingress()
             && self
                 .pod_selector
                 .as_ref()
                 .is_none_or(|pods| pods.may_match(service_selector))
+    }
+
+    /// Whether it applies to incoming connections.
+    pub fn restricts_ingress(&self) -> bool {
+        let types = self.policy_types.as_deref().unwrap_or_default();
+        types.is_empty() || types.iter().any(|kind| kind == "Ingress")
+    }
+
+    /// Whether it applies to outgoing connections. The API server adds this type to a policy with
+    /// egress rules.
+    pub fn restricts_egress(&self) -> bool {
+        let mut types = self.policy_types.iter().flatten();
+        types.any(|kind| kind == "Egress")
     }
 }
 
@@ -37,7 +53,12 @@ impl Kind for NetworkPolicy {
 
     /// A policy that cannot be read counts as one for all pods.
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
-        Ok(document.spec().unwrap_or_default())
+        let spec: Value = document.spec().unwrap_or_default();
+
+        Ok(Self {
+            spec_hash: stable_hash(&[&spec.to_string()]),
+            ..document.spec().unwrap_or_default()
+        })
     }
 }
 

@@ -6,6 +6,7 @@ pub(crate) mod external;
 pub(crate) mod external_endpoints;
 pub(crate) mod headless;
 mod identities;
+pub(crate) mod pools;
 pub(crate) mod table;
 
 use std::sync::Arc;
@@ -149,6 +150,7 @@ impl Context<'_> {
             hints,
             sources,
             behavior,
+            may_keep_connections: !self.short_pools.contains(&owner),
             ..Backend::new(id, port, policy)
         };
         self.apply_connection_settings(&mut backend, &owner, client, caller);

@@ -21,6 +21,7 @@ use self::gateways::GatewaySteps;
 use self::scoped::ScopedSteps;
 use crate::MeshSettings;
 use crate::backends::client_tls::SecretErrors;
+use crate::backends::pools::{NewNetworkPolicies, PoolStep, ShortPools};
 use crate::catalog::catalog;
 use crate::cluster::MeshObjects;
 use crate::ingress::contents::{Contents, References};
@@ -85,6 +86,7 @@ pub struct Translation {
 pub struct Translator {
     pub(crate) settings: Arc<MeshSettings>,
     workloads: WorkloadTable,
+    pools: PoolStep,
     changes: ChangeFinder,
     local_ports: LocalPorts,
     outline: OutlineBuilder,
@@ -114,6 +116,7 @@ pub(crate) struct Context<'a> {
     pub(crate) revoked: &'a RevokedIds,
     pub(crate) workloads: &'a Arc<Workloads>,
     pub(crate) local_ports: &'a LocalPorts,
+    pub(crate) short_pools: &'a ShortPools,
     pub(crate) routing: &'a Arc<Routing>,
     pub(crate) catalog: &'a Arc<Catalog>,
     pub(crate) settings: &'a MeshSettings,
@@ -134,6 +137,11 @@ impl Translator {
         self.adopted.update(view, local);
     }
 
+    /// Sets the NetworkPolicies that count as new in later translations.
+    pub fn set_new_network_policies(&mut self, policies: NewNetworkPolicies) {
+        self.pools.new_policies = policies;
+    }
+
     /// Translates all resources.
     pub fn translate(&mut self, input: Input<'_>) -> Translation {
         let Input {
@@ -146,7 +154,12 @@ impl Translator {
         let settings = &Arc::clone(&self.settings);
         let trust = &clusterset.trust;
         let workloads = self.workloads(objects, mesh, &trust.trust_domain);
-        let changed = self.changes.update(&mesh.services, &workloads, clusterset);
+        let short_pools = self
+            .pools
+            .update(&objects.sidecars, &workloads, &settings.root);
+        let changed = self
+            .changes
+            .update(&mesh.services, &workloads, clusterset, &short_pools);
         self.update_services(&changed, input, &workloads);
 
         let outline = self.outline.update(objects, mesh, &clusterset.imports);
@@ -175,6 +188,7 @@ impl Translator {
             revoked: &RevokedIds::new(trust.bundles.values()),
             workloads: &workloads,
             local_ports: &self.local_ports.clone(),
+            short_pools: &short_pools,
             routing: &routing,
             catalog: &catalog,
             settings,

@@ -142,11 +142,7 @@ fn of_backend(name: String, backend: &Backend, proxy: ClientKind) -> Cluster {
     } = backend;
 
     let alpn = alpn(backend, proxy);
-    let path = if backend.spans_clusters {
-        Path::of_import(port, backend.has_gateway_target, alpn)
-    } else {
-        Path::Direct
-    };
+    let path = Path::new(backend, alpn);
     let mut cluster = cluster::service(name, port, path, alpn);
 
     // While its replacement waits for the bundle of a trust domain, a cluster already gets the new

@@ -11,11 +11,13 @@ from support import cli
 from support.callers import LOCAL, LOCAL_PLAIN, REMOTE, REMOTE_PLAIN, Caller
 from support.components import AGENT, GATEWAY, leader, pods_of
 from support.fake_cni import enforced
-from support.lab import MESHED, PLAIN, SYSTEM, applied, apply, host, kubectl, wait_for
+from support.lab import MESHED, PLAIN, SYSTEM, applied, apply, host, kubectl, pod_field, wait_for
 from support.network_policies import deny_all, printed_policies, reaches
 from support.resources import admitting, resource, server, wait_reachable
+from workload import HTTP
 
 pytestmark = pytest.mark.usefixtures("sidecar_pods")
+SIDECAR_WORKERS = 2
 
 
 def gateway_of(service: str, namespace: str) -> tuple[str, int]:
@@ -24,6 +26,28 @@ def gateway_of(service: str, namespace: str) -> tuple[str, int]:
     [found, *_] = json.loads(kubectl("-n", namespace, "get", "endpointslices", "-l", selector, "-o", "json"))["items"]
     pods = kubectl("-n", SYSTEM, "get", "pods", "-l", f"app.kubernetes.io/name={GATEWAY}", "-o", "jsonpath={..status.podIP}")
     return pods.split()[0], next(port["port"] for port in found["ports"] if port["name"] == "http")
+
+
+def connections_of_sidecar(address: str) -> int:
+    """How many connections the sidecar of the local client has opened to a pod."""
+    lines = LOCAL.exec("curl", "-sS", "http://127.0.0.1:15000/clusters").splitlines()
+    return sum(int(line.rpartition("::")[2]) for line in lines if f"::{address}:{HTTP}::cx_total::" in line)
+
+
+def test_sidecar_keeps_its_connections_until_a_policy_denies_them() -> None:
+    name, address = host("server", MESHED), pod_field(MESHED, "server", "status.podIP")
+
+    def needs_one_handshake_per_worker() -> bool:
+        before = connections_of_sidecar(address)
+        assert LOCAL.call_all([("calls.status", name)] * 50, 0.5) == [200] * 50
+        handshakes = connections_of_sidecar(address) - before
+        print(f"{handshakes} handshakes for 50 requests")
+        return handshakes <= SIDECAR_WORKERS
+
+    # For 30 s after a policy of an earlier test, the sidecar keeps no connection.
+    assert any(needs_one_handshake_per_worker() for _ in range(3))
+    with applied(admitting("server", MESHED, SYSTEM)), enforced(MESHED, "west"):
+        wait_for(lambda: 200 in LOCAL.call_all([("calls.status", name)] * 10), False)
 
 
 def test_policy_holds_under_both_names_and_at_the_gateway() -> None:

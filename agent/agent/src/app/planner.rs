@@ -10,6 +10,7 @@ mod kubernetes;
 mod local_paths;
 mod local_view;
 mod mesh;
+mod network_policies;
 mod pod_access;
 
 use std::sync::Arc;
@@ -251,6 +252,10 @@ impl Planner {
 
                 // Lets the xDS and gateway streams run first.
                 yield_now().await;
+            }
+
+            if let Some(mesh) = &mut self.mesh {
+                mesh.follow_network_policies(&source);
             }
 
             if let Some(mesh) = &mut self.mesh

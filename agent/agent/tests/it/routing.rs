@@ -3,6 +3,7 @@
 mod destination_rules;
 mod external;
 mod gateway_api;
+mod pools;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

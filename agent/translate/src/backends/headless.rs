@@ -87,6 +87,7 @@ pub(crate) fn pod_backends(service: &Backend, pods: &[SocketAddr]) -> Vec<Backen
         Backend {
             sources: service.sources.clone(),
             behavior: service.behavior,
+            may_keep_connections: service.may_keep_connections,
             credentials: service.credentials.clone(),
             ..Backend::new(pod_id(&service.id, *pod), port, service.policy.clone())
         }

@@ -9,13 +9,15 @@ use agent_ir::memo::Derived;
 use agent_ir::{Clusterset, Imports, Workloads};
 use federation_model::{ClusterId, Namespace, ServiceId};
 
+use crate::backends::pools::ShortPools;
 use crate::cluster::Services;
 use crate::cluster::endpoint_index::EndpointIndex;
 
 /// What one translation must update.
 #[derive(Debug, Default)]
 pub(crate) struct Changed {
-    /// The names whose Service or import has changed, or the workload of one of their endpoints.
+    /// The names whose Service or import has changed, the workload of one of their endpoints, or
+    /// their place in [`ShortPools`].
     pub(crate) services: BTreeSet<ServiceId>,
     /// The namespaces of the changed workloads and local Services.
     pub(crate) namespaces: BTreeSet<Namespace>,
@@ -28,6 +30,7 @@ pub(super) struct ChangeFinder {
     services: Services,
     imports: Imports,
     workloads: Workloads,
+    short_pools: ShortPools,
     local_endpoints: EndpointIndex,
     /// The imports by the addresses of their local endpoints.
     imported_endpoints: Derived<Imports, (IpAddr, ServiceId), (), ClusterId>,
@@ -39,6 +42,7 @@ impl ChangeFinder {
         services: &Services,
         workloads: &Workloads,
         clusterset: &Clusterset,
+        short_pools: &ShortPools,
     ) -> Changed {
         let Clusterset { imports, trust, .. } = clusterset;
         let mut changed = Changed::default();
@@ -55,6 +59,15 @@ impl ChangeFinder {
 
         for id in imports.changed_keys(&replace(&mut self.imports, imports.clone())) {
             changed.services.insert(id.service.clone());
+        }
+
+        let before = replace(&mut self.short_pools, short_pools.clone());
+        if before != *short_pools {
+            for id in services.keys().chain(imports.keys().map(|id| &id.service)) {
+                if before.contains(&id.namespace) != short_pools.contains(&id.namespace) {
+                    changed.services.insert(id.clone());
+                }
+            }
         }
 
         self.local_endpoints.update(services);

@@ -67,7 +67,7 @@ pub(crate) fn service(
         .collect();
 
     let mtls = |mode| tls::upstream(mode, &alpn);
-    let can_fail_over = path != Path::Direct && has_alternative(port);
+    let can_fail_over = path.has_gateways() && has_alternative(port);
     let liveness = Liveness::new(port.app, path, can_fail_over);
 
     let connect_timeout = if can_fail_over {

@@ -44,7 +44,7 @@ pub(super) fn apply(backend: &Backend, path: Path, cluster: &mut Cluster) {
                 value: percent.into(),
             });
         }
-    } else if path == Path::Direct {
+    } else if !path.has_gateways() {
         // Readiness probes cover local endpoints, but not the path to remote ones.
         cluster.outlier_detection = None;
     }
@@ -89,7 +89,7 @@ pub(crate) fn apply_limits(
             keepalive_probes: probes,
         });
 
-        if path != Path::Direct {
+        if path.has_gateways() {
             // `TCP_USER_TIMEOUT` would override the number of probes, and close the connection
             // after one lost probe.
             cluster.upstream_bind_config = None;
@@ -100,7 +100,7 @@ pub(crate) fn apply_limits(
 /// Begins each connection with a PROXY header. It precedes TLS, which east-west gateways would not
 /// accept.
 pub(super) fn send_proxy_header(version: ProxyProtocolVersion, path: Path, cluster: &mut Cluster) {
-    let is_direct = path == Path::Direct;
+    let is_direct = !path.has_gateways();
     let matches = cluster.transport_socket_matches.iter_mut();
     let sockets = matches
         .filter(|it| is_direct || it.name == tls::PLAIN)

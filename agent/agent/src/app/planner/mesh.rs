@@ -17,9 +17,12 @@ use agent_translate::{ExportInput, Input, MeshSettings, Translation, Translator}
 use agent_xds::MeshSender;
 use agent_xds::config::PublishedIr;
 use federation_model::FederationView;
+use futures::future::OptionFuture;
 use tokio::sync::watch;
+use tokio::time::sleep_until;
 
 use super::export_inputs::ExportInputs;
+use super::network_policies::NetworkPolicyTracker;
 use crate::app::ingress::{EnvoyStates, IngressInputs};
 use crate::app::mesh::MeshChannels;
 use crate::jwks::{self, FirstJwks, JwksByUrl};
@@ -37,6 +40,7 @@ pub(in crate::app) struct MeshPlanner {
     /// Their source on Kubernetes.
     watched: Option<watch::Receiver<Option<Arc<MeshObjects>>>>,
     shared_policies: ByNamespace<AuthorizationPolicy>,
+    network_policies: NetworkPolicyTracker,
     jwks: watch::Receiver<JwksByUrl>,
     first_jwks: FirstJwks,
     contents: watch::Receiver<Arc<Contents>>,
@@ -60,6 +64,7 @@ impl MeshPlanner {
             export_inputs: ExportInputs::default(),
             watched,
             shared_policies: ByNamespace::new(),
+            network_policies: NetworkPolicyTracker::default(),
             jwks,
             first_jwks: FirstJwks::default(),
             contents: ingress.contents.subscribe(),
@@ -87,7 +92,10 @@ impl MeshPlanner {
 
     /// Waits for a change of an input that only the mesh has.
     pub(super) async fn changed(&mut self) {
+        let enforced = self.network_policies.next_change().map(sleep_until);
+
         tokio::select! {
+            Some(()) = OptionFuture::from(enforced) => {}
             Some(()) = async { self.watched.as_mut()?.changed().await.ok() } => {}
             Ok(()) = self.jwks.changed() => {}
             Ok(()) = self.contents.changed() => {}
@@ -170,6 +178,18 @@ impl MeshPlanner {
             shared_policies: &self.shared_policies,
         };
         self.translator.complete_exports(local, lister, input);
+    }
+
+    /// Runs in each pass, also without a translation: a deadline in the past would wake the planner
+    /// without a pause.
+    pub(super) fn follow_network_policies(&mut self, source: &SourceState) {
+        if source.loaded {
+            let policies = &source.objects.network_policies;
+            let new = self
+                .network_policies
+                .update(policies, Instant::now().into());
+            self.translator.set_new_network_policies(new);
+        }
     }
 
     /// Translates the resources, and publishes the result if it has changed.

@@ -33,7 +33,7 @@ impl Liveness {
             AppProtocol::Http2 if path.is_distant() => Self::Always {
                 seconds: DISTANT_HTTP2_SECONDS,
             },
-            AppProtocol::Http2 if path != Path::Direct => Self::Always {
+            AppProtocol::Http2 if path.has_gateways() => Self::Always {
                 seconds: HTTP2_SECONDS,
             },
             _ if can_fail_over => Self::Idle {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use agent_data_plane::proxy_timing::GATEWAY_CONNECTION_DURATION;
 use agent_data_plane::{HTTP_ALPN, Via, proxy_timing};
-use agent_ir::{Endpoint, PortEndpoints};
+use agent_ir::{Backend, Endpoint, PortEndpoints};
 use federation_model::AppProtocol;
 
 /// Time until an idle HTTP/1.1 connection is closed. It is shorter than the 5 s after which many
@@ -19,11 +19,17 @@ const IDLE_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// of 5 s or more.
 const OUTDATED_CONNECTION_DURATION: Duration = Duration::from_secs(2);
 
+/// Time after which an HTTP connection between local sidecars gets no more requests. It limits how
+/// long a connection outlasts a network policy that the agent cannot see.
+const SIDECAR_CONNECTION_DURATION: Duration = Duration::from_secs(300);
+
 /// What lies between a proxy and the endpoints of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Path {
     /// Nothing.
     Direct,
+    /// Only their sidecars, which keep idle HTTP/1.1 connections.
+    Sidecars,
     /// East-west gateways, for some or all endpoints.
     Gateways {
         selection: Selection,
@@ -45,7 +51,8 @@ pub(crate) enum Selection {
 /// Whether idle HTTP/1.1 connections outlive the connections of the application.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Pool {
-    /// No: a new connection is cheap, or the cluster also serves TCP proxies.
+    /// No: a new connection is cheap and the pods have no sidecars, or the cluster also serves TCP
+    /// proxies.
     Unannounced,
     /// The proxy asks gateways for that, but not all endpoints promise it.
     Announced,
@@ -54,39 +61,45 @@ pub(crate) enum Pool {
 }
 
 impl Path {
-    /// The path to the endpoints of a port of an imported service. The cluster offers `alpn`.
-    pub(crate) fn of_import(port: &PortEndpoints, has_gateway_target: bool, alpn: &[&str]) -> Self {
+    /// The path to the endpoints of a backend whose cluster offers `alpn`.
+    pub(crate) fn new(backend: &Backend, alpn: &[&str]) -> Self {
+        let port = &backend.port;
+        if backend.spans_clusters {
+            return Self::of_import(backend, alpn);
+        }
+
+        // HTTP/2 connections have no idle timeout anyway.
+        let may_send_http1 = matches!(port.app, AppProtocol::Http | AppProtocol::Undeclared);
+        if may_send_http1 && backend.may_keep_connections && has_only_sidecars(port) {
+            Self::Sidecars
+        } else {
+            Self::Direct
+        }
+    }
+
+    fn of_import(backend: &Backend, alpn: &[&str]) -> Self {
+        let port = &backend.port;
         if port.endpoints().all(|endpoint| endpoint.via == Via::Plain) {
             return Self::Direct;
         }
 
-        let is_outdated = |endpoint: &Endpoint| {
-            endpoint
-                .remote
-                .as_ref()
-                .is_some_and(|remote| remote.is_outdated)
-        };
-
-        let selection = match has_gateway_target {
+        let selection = match backend.has_gateway_target {
             true => Selection::Gateway,
-            false if port.endpoints().any(is_outdated) => Selection::ProxyWithOutdatedList,
+            false if port.endpoints().any(Endpoint::is_outdated) => {
+                Selection::ProxyWithOutdatedList
+            }
             false => Selection::Proxy,
         };
 
         let is_distant = proxy_timing::is_distant(port.connect_timeout);
         let is_http = port.app == AppProtocol::Http || alpn.contains(&HTTP_ALPN);
 
-        let keeps = |endpoint: &Endpoint| {
-            endpoint
-                .remote
-                .as_ref()
-                .is_some_and(|it| it.class.keeps_connections())
-        };
-
-        let pool = match is_distant && is_http {
-            true if port.endpoints().all(keeps) => Pool::Kept,
-            true => Pool::Announced,
-            false => Pool::Unannounced,
+        let pool = if !is_http || !(is_distant || has_only_sidecars(port)) {
+            Pool::Unannounced
+        } else if backend.may_keep_connections && port.endpoints().all(keeps_connections) {
+            Pool::Kept
+        } else {
+            Pool::Announced
         };
 
         Self::Gateways {
@@ -94,6 +107,10 @@ impl Path {
             is_distant,
             pool,
         }
+    }
+
+    pub(crate) fn has_gateways(self) -> bool {
+        matches!(self, Self::Gateways { .. })
     }
 
     pub(crate) fn has_gateway_target(self) -> bool {
@@ -129,6 +146,7 @@ impl Path {
     pub(super) fn http1_idle_timeout(self) -> Duration {
         match self {
             Self::Direct => IDLE_TIMEOUT,
+            Self::Sidecars => SIDECAR_CONNECTION_DURATION,
             Self::Gateways {
                 pool: Pool::Kept, ..
             } => GATEWAY_CONNECTION_DURATION,
@@ -139,11 +157,24 @@ impl Path {
     pub(super) fn max_connection_duration(self) -> Option<Duration> {
         match self {
             Self::Direct => None,
+            Self::Sidecars => Some(SIDECAR_CONNECTION_DURATION),
             Self::Gateways {
                 selection: Selection::ProxyWithOutdatedList,
                 ..
             } => Some(OUTDATED_CONNECTION_DURATION),
             Self::Gateways { .. } => Some(GATEWAY_CONNECTION_DURATION),
         }
+    }
+}
+
+fn has_only_sidecars(port: &PortEndpoints) -> bool {
+    port.endpoints().next().is_some() && port.endpoints().all(Endpoint::has_sidecar)
+}
+
+/// Whether the endpoint's sidecar or east-west gateway keeps an idle connection open.
+fn keeps_connections(endpoint: &Endpoint) -> bool {
+    match &endpoint.remote {
+        Some(remote) => remote.class.keeps_connections(),
+        None => endpoint.has_sidecar(),
     }
 }

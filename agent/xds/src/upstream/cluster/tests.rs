@@ -1,6 +1,9 @@
+use std::sync::Arc;
+
 use agent_data_plane::endpoint_selector::EndpointSelector;
 use agent_data_plane::{ExpectedPeer, HTTP_ALPN, Via, proxy_timing};
-use agent_ir::{Endpoint, RemoteEndpoint};
+use agent_ir::{Backend, BackendId, Endpoint, RemoteEndpoint};
+use agent_policy::{ClusterDomain, Domain, TrafficPolicy};
 use federation_model::RoundTrip;
 use federation_model::endpoint_list::{EndpointClass, EndpointId};
 use federation_model::testing::parse;
@@ -45,6 +48,31 @@ fn port(app: AppProtocol, round_trip_ms: u32, targets: Vec<Endpoint>) -> PortEnd
     }
 }
 
+fn import_path(port: &PortEndpoints, alpn: &str) -> Path {
+    let id = BackendId {
+        domain: Domain::Clusterset,
+        port: parse("demo/echo:80"),
+        subset: None,
+        address: None,
+        entry_namespace: None,
+        cluster_domain: ClusterDomain::default(),
+    };
+
+    let backend = Backend::new(id, port.clone(), TrafficPolicy::default());
+    Path::new(&backend, &[alpn])
+}
+
+#[test]
+fn proxy_keeps_idle_connections_to_the_sidecars_of_a_near_cluster() {
+    let mut sidecar = remote("192.0.2.1:15443", true);
+    let listed = Arc::make_mut(sidecar.remote.as_mut().unwrap());
+    Arc::make_mut(&mut listed.class).identity = Some(parse("spiffe://west.lab/ns/demo/sa/echo"));
+
+    let port = port(AppProtocol::Http, 1, vec![sidecar]);
+    let timeout = import_path(&port, "istio").http1_idle_timeout();
+    assert_eq!(timeout.as_secs(), 20);
+}
+
 #[test]
 fn proxy_keeps_idle_connections_only_if_no_application_can_close_them() {
     use AppProtocol::{Http, Undeclared};
@@ -73,7 +101,7 @@ fn proxy_keeps_idle_connections_only_if_no_application_can_close_them() {
 
     for (app, alpn, round_trip_ms, other, expected) in cases {
         let port = port(app, round_trip_ms, vec![keeping(), other]);
-        let path = Path::of_import(&port, false, &[alpn]);
+        let path = import_path(&port, alpn);
         let announces =
             render(&service(String::new(), &port, path, &[alpn])).contains(HTTP_POOL_ALPN);
         assert_eq!(

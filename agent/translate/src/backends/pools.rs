@@ -1,0 +1,91 @@
+//! Decides for which services Envoys may keep idle HTTP/1.1 connections to sidecars.
+//!
+//! A CNI checks only new connections, so a kept connection would outlast a new NetworkPolicy. Envoy
+//! drains its connections when the idle timeout of their cluster changes.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use agent_ir::memo::Memo;
+use agent_ir::{DataPlaneMode, Workloads};
+use agent_objects::Table;
+use agent_policy::{RootNamespaces, Sidecar};
+use federation_model::{AppProtocol, Namespace};
+
+/// The namespaces in which a NetworkPolicy has changed so recently that the CNI may not enforce it
+/// yet.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct NewNetworkPolicies {
+    /// With a policy for incoming connections.
+    pub ingress: BTreeSet<Arc<str>>,
+    /// With a policy for outgoing connections.
+    pub egress: BTreeSet<Arc<str>>,
+}
+
+/// The services to which Envoys keep no idle connections.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct ShortPools {
+    is_everywhere: bool,
+    namespaces: BTreeSet<Arc<str>>,
+}
+
+impl ShortPools {
+    pub(crate) fn contains(&self, namespace: &Namespace) -> bool {
+        self.is_everywhere || self.namespaces.contains(namespace.as_str())
+    }
+}
+
+/// Follows the inputs of [`ShortPools`].
+#[derive(Debug, Default)]
+pub(crate) struct PoolStep {
+    pub(crate) new_policies: NewNetworkPolicies,
+    with_tcp_listeners: Memo<Table<Sidecar>, BTreeSet<Arc<str>>>,
+}
+
+impl PoolStep {
+    pub(crate) fn update(
+        &mut self,
+        sidecars: &Table<Sidecar>,
+        workloads: &Workloads,
+        root: &RootNamespaces,
+    ) -> ShortPools {
+        let NewNetworkPolicies { ingress, egress } = &self.new_policies;
+        let with_tcp_listeners = self
+            .with_tcp_listeners
+            .get(sidecars.clone(), namespaces_with_tcp_listeners);
+
+        // All Envoys share their clusters, so the policy of one client affects every service.
+        let restricts_a_client = egress.iter().any(|it| has_envoys(workloads, it));
+        let has_tcp_default = with_tcp_listeners.iter().any(|it| root.contains(it));
+
+        ShortPools {
+            is_everywhere: restricts_a_client || has_tcp_default,
+            namespaces: ingress.union(&with_tcp_listeners).cloned().collect(),
+        }
+    }
+}
+
+/// A Sidecar resource can declare TCP for an HTTP port. The sidecar then has no pool for that port,
+/// and forwards each close of its application.
+fn namespaces_with_tcp_listeners(sidecars: &Table<Sidecar>) -> BTreeSet<Arc<str>> {
+    let mut namespaces = BTreeSet::new();
+    for (key, sidecar) in sidecars.iter() {
+        if sidecar
+            .ingress
+            .values()
+            .any(|it| it.app == AppProtocol::Tcp)
+        {
+            namespaces.insert(Arc::clone(&key.namespace));
+        }
+    }
+    namespaces
+}
+
+fn has_envoys(workloads: &Workloads, namespace: &str) -> bool {
+    let Ok(namespace) = namespace.parse() else {
+        return false;
+    };
+
+    let mut pods = workloads.in_namespace(&namespace);
+    pods.any(|pod| matches!(pod.mode, DataPlaneMode::Sidecar | DataPlaneMode::Gateway))
+}
