@@ -23,6 +23,10 @@ pub struct Route {
     /// cluster then closes the connections. Since version 5; earlier node proxies ignore it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_active: bool,
+    /// Whether changes of a list of remote endpoints do not arrive at present. Earlier node proxies
+    /// ignore it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_outdated_endpoints: bool,
     /// The east-west gateways of remote endpoints, by the placeholder address of their target.
     pub(crate) gateways: BTreeMap<SocketAddr, Vec<SocketAddr>>,
 }
@@ -36,6 +40,7 @@ impl Route {
             port,
             http: None,
             is_active: false,
+            has_outdated_endpoints: false,
             gateways: BTreeMap::new(),
         }
     }
@@ -56,6 +61,7 @@ impl Route {
             port: port.into(),
             http: None,
             is_active: backend.policy.tcp_timeouts.while_active.is_some(),
+            has_outdated_endpoints: port.endpoints().any(Endpoint::is_outdated),
             gateways: port.endpoints().filter_map(gateways).collect(),
         };
 

@@ -75,6 +75,7 @@ pub(crate) async fn start(settings: Config, process: &Process) -> Result<(), Fai
         traffic: TrafficRecorder::default(),
         connections: Tasks::new(),
         budgets: Default::default(),
+        lifetimes: Arc::default(),
     });
     register_certificates(&node, &mut registry);
 
@@ -127,6 +128,7 @@ pub(crate) async fn start(settings: Config, process: &Process) -> Result<(), Fai
 
 async fn drained(node: &Node, drain: &DrainWatcher) {
     drain.wait().await;
+    node.lifetimes.drain();
     sleep(MIN_DRAIN).await;
     while node.connections.running() > 0 {
         sleep(Duration::from_millis(500)).await;

@@ -33,7 +33,7 @@ use tokio_util::sync::CancellationToken;
 use crate::application::HalfCloseKeepalive;
 use crate::handshake_limit::HandshakeLimit;
 use crate::refusals::Refusals;
-use crate::session::{Budget, Sessions};
+use crate::session::{Budget, Pool};
 use crate::state::{Access, Node, Pod};
 use crate::stream::{self, Client, Server};
 use crate::traffic;
@@ -54,7 +54,7 @@ pub(crate) struct PodProxy {
     pub(crate) refusals: Refusals,
     /// What the application sees as the address of new clients.
     pub(crate) client_address: watch::Sender<ClientAddress>,
-    pub(crate) sessions: Sessions,
+    pub(crate) sessions: Pool,
     pub(crate) handshakes: HandshakeLimit,
     /// For the sessions of its namespace, in both directions.
     pub(crate) budget: Budget,

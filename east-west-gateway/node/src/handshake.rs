@@ -23,7 +23,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::either::Either;
 
 use crate::connection::{Accepted, PodProxy};
-use crate::session::SESSION_ALPN;
+use crate::session::{DISTANT_ALPN, SESSION_ALPN};
 use crate::stream::{Client, close_client};
 
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -34,6 +34,8 @@ pub(crate) struct Handshake {
     pub(crate) server_name: String,
     /// The ALPN protocols that the client has offered.
     pub(crate) protocols: Vec<Box<[u8]>>,
+    /// The receive window of each connection, if the client may begin a session.
+    pub(crate) session_window: Option<u32>,
     content: Content,
 }
 
@@ -109,6 +111,7 @@ pub(crate) async fn accept(
         peer: None,
         server_name,
         protocols,
+        session_window: None,
         content: Content::Unknown,
     };
 
@@ -135,6 +138,10 @@ pub(crate) async fn accept(
         handshake.content = Content::Http;
     }
 
+    if handshake.offers(SESSION_ALPN) {
+        handshake.session_window = proxy.budget.window(handshake.offers(DISTANT_ALPN));
+    }
+
     let recorder = Arc::new(PeerRecorder::default());
     let accepting = acceptor(proxy, &handshake, &recorder)?.accept(PrefixedIo::new(bytes, stream));
     let (mut stream, permit) = proxy.handshakes.run(source.ip(), permit, accepting).await?;
@@ -154,17 +161,21 @@ fn acceptor(
     handshake: &Handshake,
     recorder: &Arc<PeerRecorder>,
 ) -> io::Result<TlsAcceptor> {
+    // Envoy must not select a version of HTTP by the result.
+    let mut alpn = Vec::new();
+    if handshake.session_window.is_some() {
+        alpn.push(SESSION_ALPN.into());
+    }
+    if handshake.offers(PREAMBLE_ALPN) {
+        alpn.push(PREAMBLE_ALPN.into());
+    }
+
     let config = server_config(ServerTls {
         identity: proxy.pod.identity.clone(),
         bundles: proxy.node.bundles.clone(),
         client_auth: ClientAuth::Required,
         authorize: recorder.clone(),
-        // Envoy must not select a version of HTTP by the result.
-        alpn: [SESSION_ALPN, PREAMBLE_ALPN]
-            .into_iter()
-            .filter(|name| handshake.offers(name))
-            .map(Vec::from)
-            .collect(),
+        alpn,
     });
     config.map(TlsAcceptor::from).map_err(io::Error::other)
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use agent_ambient::{Hop, Inbound, Member};
 use east_west_gateway_data_path::dial::FirstData;
+use east_west_gateway_data_path::tunnel::SEND_BUFFER;
 use east_west_gateway_route::{RefusalReason, sni};
 use federation_kit::exit::chain;
 use tokio::io::AsyncWriteExt;
@@ -16,7 +17,7 @@ use crate::connection::{Accepted, Connection, PodProxy};
 use crate::handshake::{self, HANDSHAKE_TIMEOUT, Handshake};
 use crate::late_detection::{self, Detected};
 use crate::refusals::{self, Subject};
-use crate::session::{self, SEND_BUFFER, SESSION_ALPN};
+use crate::session::{self, ServedSession};
 use crate::stream::{Client, Server, TlsClient, close_server, plain};
 use crate::{application, waypoint};
 
@@ -60,17 +61,21 @@ pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
         handshake,
     };
 
-    match client {
-        Either::Right(Either::Left(client))
-            if client.get_ref().1.alpn_protocol() == Some(SESSION_ALPN.as_bytes()) =>
-        {
-            Box::pin(serve_session(&origin.into(), client, permit.semaphore())).await;
+    match (client, origin.handshake.session_window) {
+        (Either::Right(Either::Left(client)), Some(window)) => {
+            let permits = permit.semaphore();
+            Box::pin(serve_session(&origin.into(), client, permits, window)).await;
         }
-        client => serve_connection(&origin, member, client).await,
+        (client, _) => serve_connection(&origin, member, client).await,
     }
 }
 
-async fn serve_session(origin: &Arc<Origin>, mut client: TlsClient, permits: &Arc<Semaphore>) {
+async fn serve_session(
+    origin: &Arc<Origin>,
+    mut client: TlsClient,
+    permits: &Arc<Semaphore>,
+    window: u32,
+) {
     let Origin { proxy, source, .. } = &**origin;
     let accept = |stream, permit| {
         let origin = Arc::clone(origin);
@@ -83,16 +88,17 @@ async fn serve_session(origin: &Arc<Origin>, mut client: TlsClient, permits: &Ar
 
     client.get_mut().1.set_buffer_limit(SEND_BUFFER);
 
-    if let Some(Err(error)) = proxy
-        .ended
-        .run_until_cancelled(Box::pin(session::serve(
-            client,
-            permits,
-            &proxy.budget,
-            accept,
-        )))
-        .await
-    {
+    let limit = proxy.node.settings.max_connections.get() as usize;
+    let session = ServedSession {
+        permits,
+        budget: &proxy.budget,
+        lifetimes: &proxy.node.lifetimes,
+        window,
+        lifetime: session::lifetime_for(&client, permits, limit),
+    };
+
+    let served = Box::pin(session.run(client, accept));
+    if let Some(Err(error)) = proxy.ended.run_until_cancelled(served).await {
         tracing::debug!(pod = proxy.pod.name, %source, %error, "session failed");
     }
 }

@@ -25,7 +25,7 @@ use tokio_util::sync::CancellationToken;
 use crate::connection::{Accepted, PodProxy};
 use crate::handshake_limit::HandshakeLimit;
 use crate::refusals::{self, Refusals, RefusedSets};
-use crate::session::Sessions;
+use crate::session::Pool;
 use crate::state::{Node, Pod};
 use crate::{inbound, outbound};
 
@@ -74,7 +74,7 @@ impl Listeners {
             affinity: AffinityTable::new(MAX_STICKY_PORTS),
             refusals: Refusals::new(),
             client_address: watch::Sender::new(node.settings.client_address),
-            sessions: Sessions::default(),
+            sessions: Pool::new(Arc::clone(&node.lifetimes)),
             handshakes: HandshakeLimit::new(),
             ended,
         });

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 
 use crate::config::Config;
 use crate::machine::Tunnels;
-use crate::session::Budgets;
+use crate::session::{Budgets, Lifetimes};
 
 #[derive(Debug)]
 pub(crate) struct Node {
@@ -37,6 +37,7 @@ pub(crate) struct Node {
     pub(crate) rejected: Counter,
     pub(crate) connections: Tasks,
     pub(crate) budgets: Budgets,
+    pub(crate) lifetimes: Arc<Lifetimes>,
 }
 
 #[derive(Debug)]

@@ -68,6 +68,17 @@ impl<S: AsyncWrite> BatchedIo<S> {
     }
 }
 
+impl<S: AsyncWrite + Unpin> BatchedIo<S> {
+    /// Waits for the earlier data before a write reaches TLS. Its large buffer is for one frame: a
+    /// queue in it would delay all connections.
+    fn poll_room(&mut self, cx: &mut Context<'_>, bytes: usize) -> Poll<io::Result<()>> {
+        if self.inner.buffer().len() + bytes < BATCH {
+            return Poll::Ready(Ok(()));
+        }
+        Pin::new(self.inner.get_mut()).poll_flush(cx)
+    }
+}
+
 impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for BatchedIo<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
@@ -84,6 +95,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for BatchedIo<S> {
         cx: &mut Context<'_>,
         data: &[u8],
     ) -> Poll<io::Result<usize>> {
+        ready!(self.poll_room(cx, data.len()))?;
         Pin::new(&mut self.inner).poll_write(cx, data)
     }
 
@@ -92,6 +104,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for BatchedIo<S> {
         cx: &mut Context<'_>,
         data: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        ready!(self.poll_room(cx, data.iter().map(|part| part.len()).sum()))?;
         Pin::new(&mut self.inner).poll_write_vectored(cx, data)
     }
 

@@ -97,7 +97,11 @@ impl Lease {
     }
 
     pub(super) fn shares_slow_session(&self) -> bool {
-        self.load.connections() > 1 && !self.load.is_fast.load(Ordering::Relaxed)
+        self.load.connections() > 1 && self.has_slow_link()
+    }
+
+    pub(super) fn has_slow_link(&self) -> bool {
+        !self.load.is_fast.load(Ordering::Relaxed)
     }
 }
 

@@ -25,6 +25,9 @@ const PADDING: usize = 128;
 /// Maximum number of writes that wait for the session under pressure. Together they fill a window.
 const MAX_UNSENT: usize = 4;
 
+/// Maximum size of a frame on a long or lossy link, where other connections and PINGs wait for it.
+const SLOW_LINK_FRAME: usize = 16 * 1024;
+
 /// One connection. Dropping it before both sides have closed resets it, after the data that it has
 /// accepted.
 pub struct TunnelStream {
@@ -35,7 +38,7 @@ pub struct TunnelStream {
     /// The connection began in another session.
     is_continuation: bool,
     lease: Option<Lease>,
-    _memory: Option<OwnedSemaphorePermit>,
+    permits: Vec<OwnedSemaphorePermit>,
     /// Has a receiver for each [`Chunk`].
     unsent: watch::Sender<()>,
     /// Set while the next write waits for [`Self::sent`].
@@ -65,7 +68,7 @@ impl TunnelStream {
             is_shut_down: false,
             is_continuation: false,
             lease: None,
-            _memory: None,
+            permits: Vec::new(),
             unsent: watch::Sender::default(),
             sent: None,
         }
@@ -79,10 +82,10 @@ impl TunnelStream {
         self
     }
 
-    /// Holds the part of a memory budget that covers the receive window of the stream.
+    /// Holds a permit until the stream ends, such as the memory for its receive window.
     #[must_use]
-    pub fn with_memory(mut self, memory: OwnedSemaphorePermit) -> Self {
-        self._memory = Some(memory);
+    pub fn holding(mut self, permit: OwnedSemaphorePermit) -> Self {
+        self.permits.push(permit);
         self
     }
 
@@ -230,6 +233,10 @@ impl AsyncWrite for TunnelStream {
             self.sent = None;
         }
 
+        let data = match &self.lease {
+            Some(lease) if lease.has_slow_link() => data.get(..SLOW_LINK_FRAME).unwrap_or(data),
+            _ => data,
+        };
         self.to.reserve_capacity(data.len());
 
         // `poll_capacity` waits for a change, even if there is capacity.

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use agent_data_plane::{ClusterTag, ServicePortId};
+use east_west_gateway_data_path::tunnel::SUBSET_HEADER;
 use east_west_gateway_route::{RefusalReason, sni};
 use federation_model::edge::WorkloadId;
 use h2::ext::Protocol;
@@ -11,8 +12,6 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode};
 
 use crate::transport::Transport;
 
-/// A part of the endpoints.
-const SUBSET: HeaderName = HeaderName::from_static("isthmus-subset");
 /// `namespace/name` of the client's workload. It is only for logs, and authorizes nothing.
 const WORKLOAD: HeaderName = HeaderName::from_static("isthmus-workload");
 
@@ -67,7 +66,7 @@ impl ConnectRequest {
         };
 
         if !self.subset.is_empty() {
-            request = request.header(SUBSET, &self.subset);
+            request = request.header(SUBSET_HEADER, &self.subset);
         }
 
         if let Some(client) = self.client {
@@ -137,7 +136,7 @@ impl ConnectRequest {
             target: sni::parse_host(host, port)?,
             // A gateway of an earlier release takes the tag in its configuration for a part of the
             // subset.
-            subset: ClusterTag::strip(header(SUBSET).unwrap_or_default())
+            subset: ClusterTag::strip(header(SUBSET_HEADER).unwrap_or_default())
                 .1
                 .to_ascii_lowercase(),
             transport,

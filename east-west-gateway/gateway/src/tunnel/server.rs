@@ -10,7 +10,8 @@ use bytes::Bytes;
 use east_west_gateway_data_path::buffers;
 use east_west_gateway_data_path::link::PeerPath;
 use east_west_gateway_data_path::tunnel::{
-    BatchedIo, Lease, Monitor, MovableStream, SessionLoad, TunnelStream, server_options,
+    BatchedIo, Lease, Monitor, MovableStream, SEND_BUFFER, SessionLoad, TunnelStream,
+    server_options,
 };
 use east_west_gateway_route::session::liveness::Liveness;
 use east_west_gateway_route::{ClientKey, RefusalReason};
@@ -60,6 +61,7 @@ pub async fn serve(
     socket.report_to(Arc::clone(&path));
 
     let activity = socket.begin_session();
+    client.get_mut().1.set_buffer_limit(SEND_BUFFER);
     let handshake = timeout(limit, options.handshake::<_, Bytes>(BatchedIo::new(client))).await;
     let mut session = match handshake {
         Ok(Ok(session)) => session,

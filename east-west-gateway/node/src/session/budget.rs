@@ -13,6 +13,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 const BUDGET_BYTES: u32 = 512 * 1024 * 1024;
 /// The window of a connection while its namespace has few. Less costs CPU time for bulk data.
 pub(super) const LARGE_WINDOW: u32 = 2 * 1024 * 1024;
+/// The window on a long link. Linux has at most as much in flight on a TCP connection by default.
+const DISTANT_WINDOW: u32 = 4 * 1024 * 1024;
 /// The window of further connections, and the size of a permit.
 const SMALL_WINDOW: u32 = 256 * 1024;
 const PERMITS: usize = (BUDGET_BYTES / SMALL_WINDOW) as usize;
@@ -40,12 +42,16 @@ impl Budgets {
 }
 
 impl Budget {
-    /// The window for the connections of a new session.
-    pub(super) fn window(&self) -> u32 {
-        if self.0.available_permits() > PERMITS * 3 / 4 {
-            LARGE_WINDOW
-        } else {
-            SMALL_WINDOW
+    /// The window for the connections of a new session. `None` if they should not use a session:
+    /// the budget is spent, or a small window would slow them down on a long link.
+    pub(crate) fn window(&self, is_distant: bool) -> Option<u32> {
+        let free = self.0.available_permits();
+
+        match (free > PERMITS * 3 / 4, is_distant) {
+            (true, true) => Some(DISTANT_WINDOW),
+            (true, false) => Some(LARGE_WINDOW),
+            (false, false) if free > 0 => Some(SMALL_WINDOW),
+            (false, _) => None,
         }
     }
 
@@ -68,27 +74,30 @@ mod tests {
     #[test]
     fn pods_of_a_namespace_share_a_budget_that_no_other_namespace_uses() {
         let budgets = Budgets::default();
-        let fill = |budget: &Budget| {
-            let window = budget.window();
+        let fill = |pod| {
+            let budget = budgets.for_pod(pod);
+            let window = budget.window(false).unwrap();
             (
                 window,
                 std::iter::from_fn(|| budget.reserve(window)).collect::<Vec<_>>(),
             )
         };
 
-        let [large, small, none, other] =
-            ["a/1", "a/2", "a/3", "b/1"].map(|pod| fill(&budgets.for_pod(pod)));
+        let large = fill("a/1");
+        assert_eq!(budgets.for_pod("a/1").window(true), None);
+
+        let [small, other] = ["a/2", "b/1"].map(fill);
         assert_eq!(
-            [&large, &small, &none, &other].map(|(window, permits)| (*window, permits.len())),
+            [&large, &small, &other].map(|(window, permits)| (*window, permits.len())),
             [
                 (LARGE_WINDOW, 128),
                 (SMALL_WINDOW, 1_024),
-                (SMALL_WINDOW, 0),
                 (LARGE_WINDOW, 128)
             ]
         );
+        assert_eq!(budgets.for_pod("a/3").window(false), None);
 
         drop((large, small));
-        assert_eq!(budgets.for_pod("a/1").window(), LARGE_WINDOW);
+        assert_eq!(budgets.for_pod("a/1").window(false), Some(LARGE_WINDOW));
     }
 }

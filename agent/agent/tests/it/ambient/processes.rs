@@ -10,6 +10,7 @@ mod late_detection;
 mod machine;
 mod node_proxy;
 mod platforms;
+mod sessions;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -13,7 +13,7 @@ use east_west_gateway_data_path::buffers;
 use east_west_gateway_data_path::dial::Credentials;
 use east_west_gateway_data_path::link::PeerStream;
 use east_west_gateway_data_path::tunnel::{
-    BatchedIo, Lease, Monitor, SessionLoad, TunnelStream, client_options,
+    BatchedIo, Lease, Monitor, SEND_BUFFER, SessionLoad, TunnelStream, client_options,
 };
 use east_west_gateway_route::session::liveness::Liveness;
 use east_west_gateway_route::session::placement::{Candidate, GatewayId};
@@ -51,6 +51,7 @@ impl Session {
         permit: Option<OwnedSemaphorePermit>,
     ) -> io::Result<Arc<Self>> {
         let activity = stream.get_mut().0.get_mut().begin_session();
+        stream.get_mut().1.set_buffer_limit(SEND_BUFFER);
         let window = buffers::pressure().window();
         let (requests, mut connection) = client_options()
             .initial_window_size(window)
