@@ -80,6 +80,7 @@ pub async fn measure(rounds: usize, seconds: u64, idle: usize) -> anyhow::Result
         (Load::Requests(CONNECTIONS), "pair requests", "us"),
         (Load::Connections(CONNECTIONS), "pair connections", "us"),
         (Load::Bulk, "pair bulk", "us/MB"),
+        (Load::Download, "pair download", "us/MB"),
     ] {
         results.extend(
             compare(
@@ -144,7 +145,7 @@ pub(crate) async fn compare(
         .map(|(cpu, rate)| (median(cpu), median(rate)));
     let (cpu, rate) = medians.next().unwrap_or((f64::NAN, f64::NAN));
 
-    let rate_unit = if matches!(load, Load::Bulk) {
+    let rate_unit = if load.counts_megabytes() {
         "MB/s"
     } else {
         "1/s"

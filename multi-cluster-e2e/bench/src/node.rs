@@ -3,6 +3,8 @@
 
 mod fake_agent;
 mod fake_pod;
+mod light;
+mod remote;
 mod ztunnel;
 
 use std::net::{Ipv4Addr, SocketAddr};
@@ -14,6 +16,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use federation_trust::DomainCa;
+use tokio::net::TcpListener;
 use tokio::time::sleep;
 
 use self::fake_agent::FakeAgent;
@@ -21,17 +24,19 @@ use self::fake_pod::FakePod;
 use crate::bench_result::BenchResult;
 use crate::gateway::agent::new_ca;
 use crate::gateway::compare;
-use crate::gateway::load::Load;
+use crate::gateway::load::{Echo, Load};
 use crate::gateway::relay::Relay;
 
+const NODE: Ipv4Addr = Ipv4Addr::new(10, 1, 0, 254);
 const CLIENT: Ipv4Addr = Ipv4Addr::new(10, 1, 0, 1);
 const SERVER: Ipv4Addr = Ipv4Addr::new(10, 1, 0, 2);
 /// The server's port behind the node proxies.
 const PORT: u16 = 9_000;
-const LOADS: [(Load, &str, &str); 3] = [
+const LOADS: [(Load, &str, &str); 4] = [
     (Load::Requests(64), "requests", "us"),
     (Load::Connections(16), "connections", "us"),
     (Load::Bulk, "bulk", "us/MB"),
+    (Load::Download, "download", "us/MB"),
 ];
 /// Longer than the proxy needs to return unused memory.
 const SETTLE_TIME: Duration = Duration::from_secs(12);
@@ -43,7 +48,7 @@ const SETTLE_TIME: Duration = Duration::from_secs(12);
 /// If `unshare` is missing.
 pub fn isolate() -> anyhow::Result<()> {
     if std::process::id() == 1 {
-        return fake_pod::shell("ip link set lo up");
+        return fake_pod::create_bridge();
     }
     Err(Command::new("unshare")
         .args(["--net", "--pid", "--kill-child", "--mount-proc"])
@@ -71,7 +76,11 @@ async fn cpu(
     let directory = tempfile::tempdir()?;
     let client = FakePod::start(CLIENT).await?;
     let server = FakePod::start(SERVER).await?;
-    client.link(&server)?;
+    client.attach()?;
+    server.attach()?;
+
+    let _plain = Echo::serve(TcpListener::bind(remote::PLAIN_SERVER).await?)?;
+    let (gateway, _agent) = remote::start(directory.path(), ca).await?;
 
     let _servers = [server.echo(PORT)?, server.echo(ztunnel::PORT)?];
     let mut agents = Vec::new();
@@ -113,12 +122,16 @@ async fn cpu(
                     theirs.as_ref(),
                     load,
                     rounds,
-                    Duration::from_secs(3),
+                    Duration::from_secs(1),
                 )
                 .await?,
             );
         }
 
+        results.extend(remote::measure(&ours, &gateway, rounds).await?);
+
+        let pairs = Vec::from_iter([&ours].into_iter().chain(&theirs));
+        results.extend(light::measure(&pairs, rounds).await?);
         Ok(results)
     };
 

@@ -45,6 +45,17 @@ impl Program {
             .cpu)
     }
 
+    /// The same for its present threads, in nanoseconds instead of ticks of 10 ms.
+    pub(crate) fn exact_cpu(&self) -> anyhow::Result<Duration> {
+        let mut total = Duration::ZERO;
+        for thread in std::fs::read_dir(format!("/proc/{}/task", self.pid()))? {
+            let stat = std::fs::read_to_string(thread?.path().join("schedstat"))?;
+            let (nanos, _) = stat.split_once(' ').context("invalid schedstat")?;
+            total += Duration::from_nanos(nanos.parse()?);
+        }
+        Ok(total)
+    }
+
     /// The largest CPU time of one of its threads.
     pub(crate) fn busiest_thread(&self) -> anyhow::Result<Duration> {
         let mut longest = Duration::ZERO;

@@ -28,7 +28,7 @@ pub(crate) struct Agent {
 }
 
 struct Service {
-    ca: DomainCa,
+    ca: Arc<DomainCa>,
     config: wire::GatewayConfig,
 }
 
@@ -36,9 +36,10 @@ impl Agent {
     /// Sends this configuration to the gateway at `socket`, and issues its certificates with `ca`.
     pub(crate) async fn start(
         socket: &Path,
-        ca: DomainCa,
+        ca: impl Into<Arc<DomainCa>>,
         config: &GatewayConfig,
     ) -> anyhow::Result<Self> {
+        let ca = ca.into();
         let config = wire::GatewayConfig {
             version: "1".to_owned(),
             ..config.into()

@@ -7,16 +7,20 @@ use std::time::Duration;
 
 use anyhow::Context;
 use futures::future::try_join_all;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 /// Size of a request and of its response, in bytes.
-const MESSAGE: usize = 256;
+pub(crate) const MESSAGE: usize = 256;
 /// Size of a block of bulk data, in bytes.
 const BLOCK: usize = 64 * 1_024;
+/// Number of blocks of one transfer.
+const BLOCKS: usize = 1_000;
+/// The server responds to this message with a transfer.
+const DOWNLOAD: &[u8] = b"download";
 /// Longest time for one exchange. Only a broken relay reaches it.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -29,6 +33,14 @@ pub(crate) enum Load {
     Connections(usize),
     /// Megabytes in both directions on one connection.
     Bulk,
+    /// Megabytes from the server on one connection.
+    Download,
+}
+
+impl Load {
+    pub(crate) fn counts_megabytes(self) -> bool {
+        matches!(self, Self::Bulk | Self::Download)
+    }
 }
 
 /// A server that returns what it receives.
@@ -77,14 +89,15 @@ async fn echo(mut stream: TcpStream) -> io::Result<()> {
             Err(error) => return Err(error),
         };
 
-        stream
-            .write_all(buffer.get(..length).unwrap_or_default())
-            .await?;
+        match buffer.get(..length).unwrap_or_default() {
+            DOWNLOAD => send_blocks(&mut stream).await?,
+            message => stream.write_all(message).await?,
+        }
     }
 }
 
 /// Sends `message`, and waits until it has come back.
-async fn exchange(stream: &mut TcpStream, message: &[u8]) -> anyhow::Result<()> {
+pub(crate) async fn exchange(stream: &mut TcpStream, message: &[u8]) -> anyhow::Result<()> {
     let mut answer = vec![0; message.len()];
     stream.write_all(message).await?;
     timeout(TIMEOUT, stream.read_exact(&mut answer))
@@ -94,7 +107,7 @@ async fn exchange(stream: &mut TcpStream, message: &[u8]) -> anyhow::Result<()> 
     Ok(())
 }
 
-async fn connect(relay: SocketAddr, hello: &[u8]) -> anyhow::Result<TcpStream> {
+pub(crate) async fn connect(relay: SocketAddr, hello: &[u8]) -> anyhow::Result<TcpStream> {
     let mut stream = TcpStream::connect(relay).await?;
     stream.set_nodelay(true)?;
     exchange(&mut stream, hello)
@@ -145,7 +158,7 @@ pub(crate) async fn run(
 ) -> anyhow::Result<f64> {
     let (clients, end) = match load {
         Load::Requests(clients) | Load::Connections(clients) => (clients, Instant::now() + time),
-        Load::Bulk => (1, Instant::now() + time),
+        Load::Bulk | Load::Download => (1, Instant::now() + time),
     };
 
     let mut tasks = JoinSet::new();
@@ -166,6 +179,7 @@ pub(crate) async fn run(
                         1.0
                     }
                     Load::Bulk => transfer(&mut stream).await?,
+                    Load::Download => download(&mut stream).await?,
                 };
             }
 
@@ -183,25 +197,30 @@ pub(crate) async fn run(
 
 /// Sends and receives 64 MB at the same time. Returns the number of megabytes in both directions.
 async fn transfer(stream: &mut TcpStream) -> anyhow::Result<f64> {
-    const BLOCKS: usize = 1_000;
-
     let (mut from, mut to) = stream.split();
-    let send = async {
-        let block = vec![7; BLOCK];
-        for _ in 0..BLOCKS {
-            to.write_all(&block).await?;
-        }
-        io::Result::Ok(())
-    };
-
-    let receive = async {
-        let mut block = vec![0; BLOCK];
-        for _ in 0..BLOCKS {
-            from.read_exact(&mut block).await?;
-        }
-        io::Result::Ok(())
-    };
-
-    tokio::try_join!(send, receive)?;
+    tokio::try_join!(send_blocks(&mut to), receive_blocks(&mut from))?;
     Ok((2 * BLOCKS * BLOCK) as f64 / 1e6)
+}
+
+/// Receives 64 MB. Returns the number of megabytes.
+async fn download(stream: &mut TcpStream) -> anyhow::Result<f64> {
+    stream.write_all(DOWNLOAD).await?;
+    receive_blocks(stream).await?;
+    Ok((BLOCKS * BLOCK) as f64 / 1e6)
+}
+
+async fn send_blocks(to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
+    let block = vec![7; BLOCK];
+    for _ in 0..BLOCKS {
+        to.write_all(&block).await?;
+    }
+    Ok(())
+}
+
+async fn receive_blocks(from: &mut (impl AsyncRead + Unpin)) -> io::Result<()> {
+    let mut block = vec![0; BLOCK];
+    for _ in 0..BLOCKS {
+        from.read_exact(&mut block).await?;
+    }
+    Ok(())
 }

@@ -106,6 +106,11 @@ impl Relay {
         self.processes.iter().map(Program::cpu).sum()
     }
 
+    /// See [`Program::exact_cpu`].
+    pub(crate) fn exact_cpu(&self) -> anyhow::Result<Duration> {
+        self.processes.iter().map(Program::exact_cpu).sum()
+    }
+
     /// Its memory in bytes.
     pub(crate) fn memory(&self) -> f64 {
         self.processes.iter().map(Program::memory).sum()
@@ -116,7 +121,7 @@ impl Relay {
 pub(crate) async fn start_gateway(
     directory: &Path,
     address: SocketAddr,
-    ca: DomainCa,
+    ca: impl Into<Arc<DomainCa>>,
     config: &GatewayConfig,
 ) -> anyhow::Result<(Program, Agent)> {
     let listeners = format!(
@@ -130,7 +135,7 @@ pub(crate) async fn start_gateway(
 pub(crate) async fn start_gateway_with(
     directory: &Path,
     settings: &str,
-    ca: DomainCa,
+    ca: impl Into<Arc<DomainCa>>,
     config: &GatewayConfig,
 ) -> anyhow::Result<(Program, Agent)> {
     std::fs::create_dir(directory)?;

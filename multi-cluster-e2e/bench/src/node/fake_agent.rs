@@ -33,7 +33,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::fake_pod::FakePod;
 use super::ztunnel::EXCLUDED_PORTS;
-use super::{PORT, SERVER};
+use super::{PORT, SERVER, remote};
 use crate::gateway::agent::{config, lifetime};
 use crate::program::Program;
 
@@ -52,7 +52,7 @@ struct Service {
     report: watch::Sender<NodeReport>,
 }
 
-fn identity() -> SpiffeId {
+pub(super) fn identity() -> SpiffeId {
     parse("spiffe://west.lab/ns/demo/sa/default")
 }
 
@@ -142,7 +142,7 @@ impl FakeAgent {
         let changes = json!({
             "is_complete": true,
             "federation": Federation { trust: config(&[("west", &self.service.ca)])?.trust.into(), exports: Arc::default() },
-            "routes": Vec::from_iter(routes),
+            "routes": Vec::from_iter(routes.chain(remote::routes(&self.service.ca))),
             "peers": Vec::from_iter(peers),
             "pods": Vec::from_iter(pods.iter().map(|pod| (&pod.uid, pod_config(pod)))),
         });

@@ -11,7 +11,11 @@ use anyhow::{Context, ensure};
 use federation_kit::netns::Network;
 use tokio::net::TcpSocket;
 
+use super::NODE;
 use crate::gateway::load::Echo;
+
+/// Without TIME_WAIT, new connections do not use up the ports.
+const NO_TIME_WAIT: &str = "echo 0 >/proc/sys/net/ipv4/tcp_max_tw_buckets";
 
 pub(super) struct FakePod {
     pub(super) uid: String,
@@ -26,6 +30,13 @@ pub(super) fn shell(script: &str) -> anyhow::Result<()> {
         "failed: {script}"
     );
     Ok(())
+}
+
+/// Creates the network of the node.
+pub(super) fn create_bridge() -> anyhow::Result<()> {
+    shell(&format!(
+        "ip link set lo up; ip link add pods up type bridge; ip address add {NODE}/24 dev pods; {NO_TIME_WAIT}"
+    ))
 }
 
 impl FakePod {
@@ -72,19 +83,18 @@ impl FakePod {
         Network::at(format!("/proc/{}/ns/net", self.process.id()).into())
     }
 
-    /// Connects two pods.
-    pub(super) fn link(&self, other: &Self) -> anyhow::Result<()> {
+    /// Connects the pod to the bridge of the node.
+    pub(super) fn attach(&self) -> anyhow::Result<()> {
+        let pid = self.process.id();
         shell(&format!(
-            "ip link add eth0 netns {} type veth peer eth0 netns {}",
-            self.process.id(),
-            other.process.id()
+            "ip link add name to-{pid} up master pods type veth peer eth0 netns {pid}"
         ))?;
 
-        // Without TIME_WAIT, new connections do not use up the ports.
-        [self, other].into_iter().try_for_each(|Self { address, process, .. }| {
-            let script = format!("ip address add {address}/24 dev eth0; ip link set eth0 up; echo 0 >/proc/sys/net/ipv4/tcp_max_tw_buckets");
-            shell(&format!("nsenter --net --target {} sh -ec '{script}'", process.id()))
-        })
+        let script = format!(
+            "ip address add {}/24 dev eth0; ip link set eth0 up; ip route add default via {NODE}; {NO_TIME_WAIT}",
+            self.address
+        );
+        shell(&format!("nsenter --net --target {pid} sh -ec '{script}'"))
     }
 
     pub(super) fn echo(&self, port: u16) -> anyhow::Result<Echo> {
