@@ -157,6 +157,9 @@ def test_fake_network_policy_keeps_its_meaning() -> None:
         chain = f"chain ingress {{ type filter hook forward priority 0; {rules}; }}"
         docker("exec", WORKER, "nft", f"add table fake; delete table fake; table fake {{ {chain}; }}")
 
+    def reaches_command_port(caller: Caller) -> bool:
+        return "error" not in caller.call("command", SERVER, "ping")
+
     try:
         with LOCAL_AMBIENT.during("load", SERVER, True) as established:
             for allowed, denied in [(LOCAL_AMBIENT, LOCAL_PLAIN), (LOCAL_PLAIN, LOCAL_AMBIENT)]:
@@ -164,7 +167,8 @@ def test_fake_network_policy_keeps_its_meaning() -> None:
                 # The open connection keeps its session, which must not carry new ones.
                 wait_for(partial(reaches, denied, SERVER), False)
                 assert reaches(allowed, SERVER)
-                assert "error" in allowed.call("command", SERVER, "ping")
+                # The session of an earlier test can be in its two seconds without a check.
+                wait_for(partial(reaches_command_port, allowed), False)
         assert list(established.result()) == ["200"]
     finally:
         docker("exec", WORKER, "nft", "delete table fake")
