@@ -9,9 +9,9 @@ use std::time::Duration;
 use agent_ambient::Route;
 use agent_data_plane::endpoint_selector::{EndpointSelector, EndpointTraits};
 use agent_data_plane::{ExpectedPeer, ExportedPort, ServicePortId, Target, Via};
-use federation_model::{AppProtocol, SpiffeId};
 use federation_model::endpoint_list::EndpointId;
 use federation_model::testing::parse;
+use federation_model::{AppProtocol, SpiffeId};
 use federation_trust::{DomainCa, infra};
 
 use super::fake_agent::identity;
