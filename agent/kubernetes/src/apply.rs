@@ -4,7 +4,7 @@
 //! the content of objects. It never writes unmanaged objects, never writes without a difference,
 //! and a failing write does not delay others.
 //!
-//! The controller reconciles when the watches or its input change: it computes all missing writes
+//! The controller reconciles when the watches or its input change: it updates the missing writes
 //! and sends up to [`MAX_IN_FLIGHT`](work_queue::MAX_IN_FLIGHT) at a time, one per object. Only
 //! failed writes wait for a timer.
 //!

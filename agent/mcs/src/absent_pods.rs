@@ -4,6 +4,7 @@
 //! cluster IP. So its Service and ServiceImport remain for some time, without endpoints. A new
 //! leader starts that time again.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -31,11 +32,11 @@ impl AbsentPods {
         observed: &ObservedObjects,
         now: Duration,
     ) {
-        let headless = desired
-            .imports
-            .iter()
-            .filter(|(_, import)| import.content.kind == ExportKind::Headless);
-        let namespaces: BTreeSet<_> = headless.map(|(id, _)| &id.namespace).collect();
+        let namespaces: LazyCell<BTreeSet<_>, _> = LazyCell::new(|| {
+            let imports = desired.imports.iter();
+            let headless = imports.filter(|(_, it)| it.content.kind == ExportKind::Headless);
+            headless.map(|(id, _)| &id.namespace).collect()
+        });
         let before = std::mem::take(&mut self.kept_until);
 
         actions.retain(|action| {

@@ -7,6 +7,9 @@ use std::num::NonZeroU16;
 use federation_model::export::{InternalTrafficPolicy, Protocol, SessionAffinity};
 use federation_model::{ClusterId, ExportKind, IpFamily, PortName, ServiceId, ServicePort, Zone};
 
+/// The reason of a condition `Ready` that becomes true without an operator.
+pub(crate) const PENDING: &str = "Pending";
+
 /// The spec of a ServiceImport, with the exported labels and annotations.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ImportContent {

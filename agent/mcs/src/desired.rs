@@ -21,6 +21,7 @@ use federation_model::{Namespace, ServiceId};
 
 pub use self::failover::FailoverState;
 pub use self::namespaces::NamespacePattern;
+pub(crate) use self::slices::{Gateways, gateways};
 use super::action::Object;
 use super::catalog::Freshness;
 use super::content::{
@@ -100,16 +101,26 @@ pub struct DesiredSlice {
 
 /// Computes the desired objects.
 pub fn desired_objects(input: &Input, observed: &ObservedObjects) -> DesiredObjects {
+    let ids = input.catalog.services.keys().chain(observed.exports.keys());
+    desired_for(&ids.cloned().collect(), input, observed)
+}
+
+/// The desired objects of the services `ids`, and the ClusterProperties.
+pub(crate) fn desired_for(
+    ids: &BTreeSet<ServiceId>,
+    input: &Input,
+    observed: &ObservedObjects,
+) -> DesiredObjects {
     let known = input.catalog.freshness != Freshness::Unknown;
     let services = if known {
-        services::services(input, observed)
+        services::services(ids, input, observed)
     } else {
         Vec::new()
     };
 
     let mut desired = DesiredObjects {
         confirmed: input.catalog.freshness == Freshness::Confirmed,
-        export_conditions: exports::conditions(input, observed, &services),
+        export_conditions: exports::conditions(ids, input, observed, &services),
         properties: if known {
             properties::properties(input, observed)
         } else {
@@ -122,7 +133,7 @@ pub fn desired_objects(input: &Input, observed: &ObservedObjects) -> DesiredObje
         return desired;
     }
 
-    let gateways = slices::gateways(input, observed);
+    let gateways = gateways(input, observed);
 
     for service in &services {
         let namespace = &service.id.namespace;

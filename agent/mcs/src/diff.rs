@@ -13,7 +13,7 @@ mod obsolete;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use federation_model::ServiceId;
+use federation_model::{ServiceId, SharedMap};
 
 use super::action::{Action, Object, Owner};
 use super::desired::DesiredObjects;
@@ -55,7 +55,7 @@ pub fn diff(desired: &DesiredObjects, observed: &ObservedObjects) -> Vec<Action>
 pub fn unmanaged_objects(desired: &DesiredObjects, observed: &ObservedObjects) -> Vec<Object> {
     fn unmanaged<'a, K: Ord + Clone + 'a, D, T>(
         desired: &'a BTreeMap<K, D>,
-        observed: &'a BTreeMap<K, Arc<ObservedObject<T>>>,
+        observed: &'a SharedMap<K, Arc<ObservedObject<T>>>,
         object: impl Fn(K) -> Object + 'a,
     ) -> impl Iterator<Item = Object> + 'a {
         let keys = desired

@@ -9,8 +9,8 @@
 //! write. Objects are written by server-side apply, which keeps what other field managers added.
 //!
 //! Reading order: [`content`], [`names`] and [`metadata`] → [`catalog`] and [`input`] → [`desired`]
-//! → [`observed`] (parsed by [`crd`] and [`parse`]) → [`diff`] and [`action`] → [`render`] (request
-//! bodies) and [`events`].
+//! → [`observed`] (parsed by [`crd`] and [`parse`]) → [`diff`] and [`action`] → [`Reconciler`] (only
+//! what has changed) → [`render`] (request bodies) and [`events`].
 //!
 //! Tests: tables beside each module; golden files and invariants in `tests/`, with a fake API
 //! server in memory.
@@ -28,10 +28,11 @@ pub mod input;
 pub mod labeled;
 pub mod metadata;
 pub mod names;
-mod new_exports;
 pub mod observed;
 pub mod parse;
+mod postponed_writes;
 mod pruned_imports;
+mod reconciler;
 pub mod render;
 pub mod testing;
 
@@ -43,9 +44,10 @@ pub use diff::{diff, unmanaged_objects};
 pub use egress_ports::{EgressPorts, PortRange};
 pub use events::{EventContent, export_events};
 pub use input::Input;
-pub use new_exports::NewExports;
 pub use observed::ObservedObjects;
+pub use postponed_writes::PostponedWrites;
 pub use pruned_imports::PrunedImports;
+pub use reconciler::{Compared, Reconciler, Rejections};
 
 #[cfg(test)]
 pub(crate) mod tests;

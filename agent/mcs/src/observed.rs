@@ -1,6 +1,6 @@
 //! The objects in the API server, as last reported by the watches.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use federation_model::{Namespace, ServiceId, SharedMap};
@@ -26,15 +26,15 @@ pub struct ObservedObjects {
     pub exports_by_label: bool,
     /// All ServiceExports, with their conditions of the types that this controller sets, sorted by
     /// type.
-    pub exports: BTreeMap<ServiceId, Arc<ObservedObject<Vec<ObservedCondition>>>>,
+    pub exports: SharedMap<ServiceId, Arc<ObservedObject<Vec<ObservedCondition>>>>,
     /// All ServiceImports, including those of other controllers.
-    pub imports: BTreeMap<ServiceId, Arc<ObservedObject<ObservedImport>>>,
+    pub imports: SharedMap<ServiceId, Arc<ObservedObject<ObservedImport>>>,
     /// Derived Services.
-    pub derived: BTreeMap<ObjectName, Arc<ObservedObject<DerivedContent>>>,
+    pub derived: SharedMap<ObjectName, Arc<ObservedObject<DerivedContent>>>,
     /// EndpointSlices of this controller.
-    pub slices: BTreeMap<ObjectName, Arc<ObservedObject<SliceContent>>>,
+    pub slices: SharedMap<ObjectName, Arc<ObservedObject<SliceContent>>>,
     /// Values of the ClusterProperties, by name.
-    pub properties: BTreeMap<String, Arc<ObservedObject<String>>>,
+    pub properties: SharedMap<String, Arc<ObservedObject<String>>>,
 }
 
 /// Namespace and name of an object.

@@ -6,3 +6,4 @@ pub(crate) mod fixture;
 mod golden;
 mod invariants;
 mod labels;
+mod new_imports;

@@ -10,11 +10,13 @@
 //! - `export`: a ServiceExport is created in `west`. The time ends when pods in `east` can use the
 //!   import: the ServiceImport is `Ready`, and its Service has the gateway as an endpoint.
 //! - `burst`: many ServiceExports are created at the same time. The time ends when pods can use the
-//!   last import.
+//!   last import. Meanwhile, a labeled Service in `east` fails over again and again.
 
 pub(crate) mod agent;
+mod burst;
 mod clusterset;
 mod envoy_view;
+mod failover;
 mod imports;
 mod istiod;
 pub(crate) mod services;
@@ -34,7 +36,7 @@ use self::istiod::Debounce;
 use self::services::{NAMESPACE, Service};
 use crate::bench_result::BenchResult;
 use crate::lab::interruptible;
-use crate::samples::{Samples, millis};
+use crate::samples::Samples;
 
 /// Number of concurrent requests when many objects are written.
 pub(crate) const CONCURRENCY: usize = 32;
@@ -65,8 +67,6 @@ const ENDPOINT_CASE: &str = "endpoint";
 
 /// Target for the p99 of exports, in milliseconds.
 const TARGET_EXPORT: f64 = 250.0;
-/// Target for a burst, in milliseconds.
-const TARGET_BURST: f64 = 10_000.0;
 
 /// Measures all cases.
 ///
@@ -156,7 +156,7 @@ async fn run(clusterset: &Clusterset, options: &Options) -> anyhow::Result<Vec<B
 
     if options.burst > 0 {
         eprintln!("measuring {} concurrent exports", options.burst);
-        results.extend(measure_burst(clusterset, &imports, options.burst).await?);
+        results.extend(burst::measure(clusterset, &imports, options.burst).await?);
     }
 
     Ok(results)
@@ -254,6 +254,7 @@ async fn measure_exports(
     let services = services::single_endpoint_services("single", samples);
     create_services(&clusterset.west_objects, &services).await?;
 
+    let passes_before = clusterset.full_passes().await?;
     let mut times = Samples::default();
     let mut timeouts = 0u32;
     for service in &services {
@@ -266,37 +267,20 @@ async fn measure_exports(
 
     report_timeouts(timeouts);
     let [p50, p99, max] = percentiles("export", &times);
-    Ok(vec![p50, p99.with_target(TARGET_EXPORT), max])
-}
+    let passes = clusterset.full_passes().await? - passes_before;
+    let passes = BenchResult {
+        metric: "full-passes",
+        unit: "",
+        ours: passes,
+        ..max.clone()
+    };
 
-async fn measure_burst(
-    clusterset: &Clusterset,
-    imports: &Imports,
-    count: usize,
-) -> anyhow::Result<Vec<BenchResult>> {
-    let services = services::single_endpoint_services("burst", count);
-    create_services(&clusterset.west_objects, &services).await?;
-    let start = Instant::now();
-    create_exports(clusterset, &services).await?;
-
-    let last = imports
-        .wait_all_ready(
-            services.iter().map(|service| service.name.as_str()),
-            SETUP_TIMEOUT,
-        )
-        .await?;
-
-    let duration = last.saturating_duration_since(start);
-    let result = BenchResult::lower_is_better(
-        "propagation-kubernetes",
-        "burst",
-        "settled",
-        "ms",
-        millis(duration),
-        count as u64,
-    );
-
-    Ok(vec![result.with_target(TARGET_BURST)])
+    Ok(vec![
+        p50,
+        p99.with_target(TARGET_EXPORT),
+        max,
+        passes.with_target(0.0),
+    ])
 }
 
 fn report_timeouts(timeouts: u32) {

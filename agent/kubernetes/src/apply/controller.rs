@@ -1,6 +1,5 @@
 //! The reconcile loop.
 
-use std::collections::BTreeMap;
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
@@ -8,8 +7,8 @@ use std::sync::Arc;
 
 use agent_mcs::observed::Capabilities;
 use agent_mcs::{
-    AbsentPods, Action, Freshness, Input, NewExports, Object, ObservedObjects, PrunedImports,
-    desired_objects, diff, unmanaged_objects,
+    AbsentPods, Action, Freshness, Input, ObservedObjects, PostponedWrites, PrunedImports,
+    Reconciler,
 };
 use federation_kit::channel::{send_if_changed, wait_until};
 use federation_kit::drain::DrainWatcher;
@@ -30,13 +29,9 @@ use super::outcome::{Outcome, classify};
 use super::request::{AppliedMetadata, Request, request};
 use super::status::{ApplyStatus, FailoverStates};
 use super::target::WriteTarget;
-use super::work_queue::{MAX_IN_FLIGHT, WorkQueue, WriteProblem};
+use super::work_queue::{WorkQueue, WriteProblem};
 use crate::call;
 
-/// While more writes than this are ready, changes from the watches do not trigger a reconcile: most
-/// of them result from the controller's own writes. Changes of the input and of labeled Services
-/// always do.
-const ENOUGH_READY: usize = 2 * MAX_IN_FLIGHT;
 /// Maximum number of objects in each list of [`ApplyStatus`].
 const MAX_LISTED: usize = 50;
 /// Asks the API server to return only the metadata of written objects, if it supports that.
@@ -51,10 +46,11 @@ pub struct Controller {
     /// Whether this replica writes.
     is_leader: watch::Receiver<bool>,
     cache: ObservedCache,
+    reconciler: Reconciler,
     absent_pods: AbsentPods,
     pruned_imports: PrunedImports,
-    new_exports: NewExports,
-    /// The start of the times in `absent_pods`, `pruned_imports` and `new_exports`.
+    postponed: PostponedWrites,
+    /// The start of the times in `absent_pods`, `pruned_imports` and `postponed`.
     created_at: Instant,
     /// `None` until this replica has reconciled with a catalog.
     failover_states: Option<Arc<FailoverStates>>,
@@ -66,8 +62,6 @@ pub struct Controller {
     capabilities: Capabilities,
     /// Whether there are changes since the last reconcile.
     stale: bool,
-    /// Whether the input or a labeled Service is among them.
-    input_changed: bool,
     duty_cycle: DutyCycle,
     /// When the first of the changes that are not written yet arrived.
     unsettled_since: Option<Instant>,
@@ -100,9 +94,10 @@ impl Controller {
             input,
             is_leader: watch::channel(true).1,
             cache,
+            reconciler: Reconciler::default(),
             absent_pods: AbsentPods::default(),
             pruned_imports: PrunedImports::default(),
-            new_exports: NewExports::default(),
+            postponed: PostponedWrites::default(),
             created_at: Instant::now(),
             failover_states: None,
             queue: WorkQueue::default(),
@@ -111,7 +106,6 @@ impl Controller {
             status: watch::Sender::default(),
             capabilities: Capabilities::default(),
             stale: false,
-            input_changed: false,
             duty_cycle: DutyCycle::new(Instant::now()),
             unsettled_since: None,
         }
@@ -144,7 +138,8 @@ impl Controller {
 
         loop {
             if !*self.is_leader.borrow_and_update() {
-                self.queue.replace(Vec::new(), Instant::now());
+                self.queue
+                    .replace(Vec::new(), self.cache.current(), Instant::now());
                 self.failover_states = None;
                 self.update_status();
                 tokio::select! {
@@ -164,7 +159,7 @@ impl Controller {
                     Err(_) => observed_open = false,
                 },
                 changed = self.input.changed(), if input_open => match changed {
-                    Ok(()) => (self.stale, self.input_changed) = (true, true),
+                    Ok(()) => self.stale = true,
                     Err(_) => input_open = false,
                 },
                 Ok(()) = self.is_leader.changed() => {}
@@ -209,15 +204,13 @@ impl Controller {
             self.capabilities = observed.capabilities.clone();
             self.queue.capabilities_changed();
         }
-        self.input_changed |= observed.labeled != self.cache.current().labeled;
         self.cache.observe(observed, Instant::now());
         self.stale = true;
     }
 
     /// When to reconcile; `None` if there is no need.
     fn next_reconcile(&self) -> Option<Instant> {
-        let is_needed = self.input_changed || (self.stale && self.queue.ready() < ENOUGH_READY);
-        is_needed.then(|| self.duty_cycle.next_start())
+        self.stale.then(|| self.duty_cycle.next_start())
     }
 
     /// Computes the missing writes from the current state and queues them.
@@ -229,37 +222,35 @@ impl Controller {
         let input = Arc::clone(&self.input.borrow_and_update());
         let start = Instant::now();
         let observed = self.cache.current();
-        let mut desired = desired_objects(&input, observed);
+        let compared = self
+            .reconciler
+            .update(&input, observed, self.queue.rejected());
+        let desired = self.reconciler.desired();
 
-        let rejected: BTreeMap<&Object, &str> = self.queue.rejected().collect();
-        for (object, message) in rejected {
-            desired.mark_rejected(object, message);
-        }
-
-        let mut actions = diff(&desired, observed);
+        let mut actions = self.reconciler.missing_writes().to_vec();
         let now = start - self.created_at;
         self.absent_pods
-            .postpone_deletions(&mut actions, &desired, observed, now);
+            .postpone_deletions(&mut actions, desired, observed, now);
         self.pruned_imports
-            .postpone_deletions(&mut actions, &desired, observed, now);
-        self.new_exports.postpone_creations(&mut actions, now);
+            .postpone_deletions(&mut actions, desired, observed, now);
+        self.postponed.postpone(&mut actions, observed, now);
 
         self.events
-            .set_unmanaged(unmanaged_objects(&desired, observed), observed);
+            .set_unmanaged(self.reconciler.unmanaged(), observed);
 
         // A new leader reports only later changes, and a replica that does not lead reports none.
-        if input.catalog.freshness != Freshness::Unknown && *self.is_leader.borrow() {
-            let states = Arc::new(desired.failover_states);
+        let reports = input.catalog.freshness != Freshness::Unknown && *self.is_leader.borrow();
+        if reports && self.failover_states.as_deref() != Some(&desired.failover_states) {
+            let states = Arc::new(desired.failover_states.clone());
             if let Some(before) = self.failover_states.replace(Arc::clone(&states)) {
                 self.events.failover_changed(&before, &states, observed);
             }
         }
 
-        self.queue.replace(actions, start);
+        self.queue.replace(actions, observed, start);
         self.stale = false;
-        self.input_changed = false;
         self.duty_cycle.record(start, Instant::now());
-        self.metrics.reconciled(start.elapsed());
+        self.metrics.reconciled(compared, start.elapsed());
     }
 
     fn start_writes(&mut self) {
@@ -350,7 +341,7 @@ impl Controller {
             let times = [
                 self.absent_pods.next_deletion(),
                 self.pruned_imports.next_deletion(),
-                self.new_exports.next_creation(),
+                self.postponed.next_write(),
             ];
             times
                 .into_iter()

@@ -1,7 +1,7 @@
 //! Limits the share of time that reconciles take.
 //!
-//! A reconcile compares all objects. Without a limit, a burst of changes starts the next one as
-//! soon as the last has ended.
+//! A reconcile orders all missing writes, and after some changes it compares all objects. Without a
+//! limit, a burst of changes starts the next one as soon as the last has ended.
 
 use std::time::Duration;
 

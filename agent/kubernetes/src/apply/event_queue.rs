@@ -107,8 +107,7 @@ impl EventQueue {
     }
 
     /// Reports unmanaged objects: each once, and again if it disappeared in between.
-    pub(super) fn set_unmanaged(&mut self, objects: Vec<Object>, observed: &ObservedObjects) {
-        let objects: BTreeSet<Object> = objects.into_iter().collect();
+    pub(super) fn set_unmanaged(&mut self, objects: &BTreeSet<Object>, observed: &ObservedObjects) {
         for object in objects.difference(&self.unmanaged) {
             self.push(
                 object,
@@ -117,7 +116,7 @@ impl EventQueue {
             );
         }
 
-        self.unmanaged = objects;
+        self.unmanaged.clone_from(objects);
     }
 
     /// The first `limit` unmanaged objects.

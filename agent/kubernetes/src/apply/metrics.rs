@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use agent_mcs::Compared;
 use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -59,6 +60,7 @@ pub(super) struct Metrics {
     queued: Gauge,
     in_flight: Gauge,
     decide_seconds: Histogram,
+    full_passes: Counter,
     settle_seconds: Histogram,
     conflicts: Counter,
     events: Counter,
@@ -76,6 +78,7 @@ impl Metrics {
             in_flight: Gauge::default(),
             // 10 µs to 2.6 s.
             decide_seconds: Histogram::new(exponential_buckets(0.000_01, 4.0, 10)),
+            full_passes: Counter::default(),
             // 1 ms to 131 s.
             settle_seconds: Histogram::new(exponential_buckets(0.001, 2.0, 18)),
             conflicts: Counter::default(),
@@ -103,6 +106,8 @@ impl Metrics {
 
         let help = "Time to compute the missing writes";
         r.register("decide_seconds", help, metrics.decide_seconds.clone());
+        let help = "Times that the controller compared the objects of all services";
+        r.register("full_passes", help, metrics.full_passes.clone());
         let help = "Time from a change until all resulting writes are done";
         r.register("settle_seconds", help, metrics.settle_seconds.clone());
 
@@ -137,7 +142,10 @@ impl Metrics {
             .set(i64::try_from(in_flight).unwrap_or(i64::MAX));
     }
 
-    pub(super) fn reconciled(&self, duration: Duration) {
+    pub(super) fn reconciled(&self, compared: Compared, duration: Duration) {
+        if compared == Compared::AllServices {
+            self.full_passes.inc();
+        }
         self.decide_seconds.observe(duration.as_secs_f64());
     }
 

@@ -1,9 +1,11 @@
 //! What a write is for: the object, the part of it, and the priority.
 
 use agent_mcs::content::SliceRole;
-use agent_mcs::{Action, Object};
+use agent_mcs::{Action, Object, ObservedObjects};
 use prometheus_client::encoding::EncodeLabelValue;
 use serde::Serialize;
+
+use super::overlay;
 
 /// The resources that the controller writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, EncodeLabelValue, Serialize)]
@@ -105,41 +107,64 @@ pub(super) struct QueueKey {
 }
 
 impl QueueKey {
-    pub(super) fn of(action: &Action) -> Self {
+    pub(super) fn of(action: &Action, observed: &ObservedObjects) -> Self {
+        let target = WriteTarget::of(action);
+        let exists = overlay::version(observed, &target.object).is_some();
         Self {
-            priority: Priority::of(action),
-            target: WriteTarget::of(action),
+            priority: Priority::of(action, exists),
+            target,
         }
+    }
+
+    pub(super) fn after_failure(mut self) -> Self {
+        if self.priority.is_low() {
+            self.priority = Priority::Retry;
+        }
+        self
     }
 }
 
-/// The priority of a write, highest first.
+/// The priority of a write, highest first. In a burst, the imports that work are kept current, and
+/// the started imports are finished before further imports start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Priority {
     /// The gateways for a Service of a user, whose clients fail until they are written.
     Failover,
-    /// ServiceImports: the objects that they own need their uid.
+    /// Existing objects that carry traffic: derived Services and their EndpointSlices.
+    Traffic,
+    /// The creation of such objects.
+    NewTraffic,
+    /// Existing ServiceImports. They precede their status, which names their generation.
     Import,
     /// The status of imports and exports.
     Status,
-    /// Objects that carry traffic: derived Services and their EndpointSlices.
-    Traffic,
+    /// The first write for an import. The objects that a ServiceImport owns need its uid.
+    NewImport,
     /// What no client uses yet: EndpointSlices of KEP-1645, ClusterProperties and new exports.
     Informational,
     Deletion,
+    /// A write with a low priority that has failed.
+    Retry,
 }
 
 impl Priority {
-    pub(super) fn of(action: &Action) -> Self {
+    fn of(action: &Action, exists: bool) -> Self {
+        let traffic = if exists {
+            Self::Traffic
+        } else {
+            Self::NewTraffic
+        };
+
         match action {
-            Action::ApplyImport { .. } | Action::CreateNamespace(_) => Self::Import,
+            Action::ApplyImport { .. } if exists => Self::Import,
+            Action::ApplyImport { .. } | Action::CreateNamespace(_) => Self::NewImport,
             Action::ApplyImportStatus { .. } | Action::ApplyExportStatus { .. } => Self::Status,
-            Action::ApplyDerived { .. } | Action::ApplyDerivedStatus { .. } => Self::Traffic,
+            Action::ApplyDerived { .. } | Action::ApplyDerivedStatus { .. } => traffic,
             Action::ApplySlice { content, .. } => match content.role {
                 SliceRole::Failover { .. } if !content.endpoints.is_empty() => Self::Failover,
                 SliceRole::Derived { .. }
                 | SliceRole::Direct { .. }
-                | SliceRole::Failover { .. } => Self::Traffic,
+                | SliceRole::Failover { .. } => traffic,
                 SliceRole::Mcs { .. } => Self::Informational,
             },
             Action::ApplyProperty { .. } | Action::CreateExport { .. } => Self::Informational,
@@ -149,6 +174,6 @@ impl Priority {
 
     /// Whether the write may use only a part of the concurrent requests.
     pub(super) fn is_low(self) -> bool {
-        self > Self::Status
+        self > Self::Traffic
     }
 }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_mcs::{Action, Object};
+use agent_mcs::{Action, Object, ObservedObjects, Rejections};
 use tokio::time::Instant;
 
 use super::outcome::Outcome;
@@ -19,8 +19,9 @@ use super::write_conflicts::WriteConflicts;
 
 /// Maximum number of concurrent writes.
 pub(super) const MAX_IN_FLIGHT: usize = 32;
-/// Maximum number of concurrent writes with a low priority.
-const MAX_LOW_IN_FLIGHT: usize = 24;
+/// Maximum number of concurrent writes with a low priority. More would load the API server, and
+/// start imports that then wait for each other.
+const MAX_LOW_IN_FLIGHT: usize = 8;
 /// How long a kind of writes is paused after the API server denied permission.
 const FORBIDDEN_PAUSE: Duration = Duration::from_secs(30);
 /// How long writes of a kind that is not served are paused. Usually the watches report the CRD
@@ -34,7 +35,7 @@ pub(super) struct WorkQueue {
     ready: BTreeMap<QueueKey, Arc<Action>>,
     /// Writes that wait for a time or for other content.
     delayed: BTreeMap<QueueKey, Arc<Action>>,
-    in_flight: HashMap<Object, Arc<Action>>,
+    in_flight: HashMap<Object, Priority>,
     retries: HashMap<WriteTarget, RetryState>,
     pauses: BTreeMap<(Kind, Part), Pause>,
     conflicts: WriteConflicts,
@@ -61,12 +62,21 @@ pub(super) enum WriteProblem {
 
 impl WorkQueue {
     /// Replaces all queued writes. Running ones continue.
-    pub(super) fn replace(&mut self, actions: Vec<Action>, now: Instant) {
+    pub(super) fn replace(
+        &mut self,
+        actions: Vec<Action>,
+        observed: &ObservedObjects,
+        now: Instant,
+    ) {
         let mut old = std::mem::take(&mut self.ready);
         old.append(&mut self.delayed);
 
         for action in actions {
-            let key = QueueKey::of(&action);
+            let mut key = QueueKey::of(&action, observed);
+            if self.retries.contains_key(&key.target) {
+                key = key.after_failure();
+            }
+
             // An equal action keeps its allocation, which makes comparing it with a rejected one
             // cheap.
             let action = match old.remove(&key) {
@@ -99,17 +109,11 @@ impl WorkQueue {
             return None;
         }
 
-        let low = self
-            .in_flight
-            .values()
-            .filter(|action| Priority::of(action).is_low())
-            .count();
-
         let mut blocked = Vec::new();
         let mut found = None;
 
         for (key, action) in &self.ready {
-            if key.priority.is_low() && low >= MAX_LOW_IN_FLIGHT {
+            if !self.has_room(key.priority) {
                 break;
             }
             if self.in_flight.contains_key(&key.target.object) {
@@ -133,9 +137,16 @@ impl WorkQueue {
 
         let key = found?;
         let action = self.ready.remove(&key)?;
-        self.in_flight
-            .insert(key.target.object, Arc::clone(&action));
+        self.in_flight.insert(key.target.object, key.priority);
         Some(action)
+    }
+
+    /// Retries can hang, as with a broken admission webhook. So they take no room from other writes.
+    fn has_room(&self, priority: Priority) -> bool {
+        let competitors = self.in_flight.values().filter(|other| {
+            other.is_low() && (priority == Priority::Retry || **other != Priority::Retry)
+        });
+        !priority.is_low() || competitors.count() < MAX_LOW_IN_FLIGHT
     }
 
     /// Records the outcome of a write, and returns a problem that should be reported.
@@ -146,7 +157,10 @@ impl WorkQueue {
         now: Instant,
     ) -> Option<WriteProblem> {
         let target = WriteTarget::of(action);
-        self.in_flight.remove(&target.object);
+        let key = QueueKey {
+            priority: self.in_flight.remove(&target.object)?,
+            target: target.clone(),
+        };
         let previous = self.retries.remove(&target);
         let previous_reason = previous.as_ref().map(|retry| retry.reason);
 
@@ -157,8 +171,6 @@ impl WorkQueue {
         match outcome {
             Outcome::Done(_) => {
                 // The same action may have been queued again while the write was running.
-                let key = QueueKey::of(action);
-
                 for queue in [&mut self.ready, &mut self.delayed] {
                     if queue.get(&key).is_some_and(|queued| queued == action) {
                         queue.remove(&key);
@@ -171,9 +183,10 @@ impl WorkQueue {
             }
             _ => {
                 // Queue it again, unless there is a newer action for the target.
-                self.ready
-                    .entry(QueueKey::of(action))
-                    .or_insert_with(|| Arc::clone(action));
+                let mut queued = self.ready.keys().chain(self.delayed.keys());
+                if !queued.any(|other| other.target == target) {
+                    self.ready.insert(key.after_failure(), Arc::clone(action));
+                }
             }
         }
 
@@ -222,7 +235,7 @@ impl WorkQueue {
     }
 
     /// Objects that the API server rejects, with its messages.
-    pub(super) fn rejected(&self) -> impl Iterator<Item = (&Object, &str)> {
+    pub(super) fn rejected(&self) -> Rejections {
         let is_rejected = |(target, retry): &(&WriteTarget, &RetryState)| {
             target.part == Part::object
                 && matches!(retry.reason, FailureReason::Refused | FailureReason::Denied)
@@ -230,7 +243,8 @@ impl WorkQueue {
         self.retries
             .iter()
             .filter(is_rejected)
-            .map(|(target, retry)| (&target.object, retry.message.as_str()))
+            .map(|(target, retry)| (target.object.clone(), retry.message.clone()))
+            .collect()
     }
 
     /// Pauses all writes of the target's kind and part. Returns whether they were paused before.
@@ -273,11 +287,6 @@ impl WorkQueue {
             };
             queue.insert(key, action);
         }
-    }
-
-    /// Number of writes that can start as soon as there is room.
-    pub(super) fn ready(&self) -> usize {
-        self.ready.len()
     }
 
     /// Whether all writes are done, apart from those that cannot succeed for now.
@@ -400,30 +409,4 @@ fn missing_permission(target: &WriteTarget, verb: &str) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn low_priority_writes_leave_room_for_high_ones() {
-        let now = Instant::now();
-        let mut queue = WorkQueue::default();
-        let started = |queue: &mut WorkQueue| std::iter::from_fn(|| queue.next(now)).count();
-        let property = |index| Action::ApplyProperty {
-            name: format!("p{index}"),
-            value: String::new(),
-        };
-
-        let export = |index| Action::ApplyExportStatus {
-            id: format!("demo/s{index}").parse().unwrap(),
-            conditions: Vec::new(),
-        };
-        queue.replace((0..100).map(property).collect(), now);
-        assert_eq!(started(&mut queue), MAX_LOW_IN_FLIGHT);
-
-        queue.replace(
-            (0..100).map(export).chain((0..100).map(property)).collect(),
-            now,
-        );
-        assert_eq!(started(&mut queue), MAX_IN_FLIGHT - MAX_LOW_IN_FLIGHT);
-    }
-}
+mod tests;

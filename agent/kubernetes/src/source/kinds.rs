@@ -16,11 +16,11 @@ mod service;
 mod slice;
 mod table;
 
-use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use agent_objects::{Document, Finding, ObjectKey, Resource, TABLE_KINDS};
+use federation_model::SharedMap;
 
 use super::index::{Index, Touched};
 
@@ -89,7 +89,11 @@ pub(super) fn kinds() -> impl Iterator<Item = KindRef> {
 }
 
 /// Inserts an object; returns whether that changed anything.
-fn put<K: Ord, T: PartialEq>(map: &mut BTreeMap<K, Arc<T>>, key: K, object: Arc<T>) -> bool {
+fn put<K: Ord + Clone, T: PartialEq>(
+    map: &mut SharedMap<K, Arc<T>>,
+    key: K,
+    object: Arc<T>,
+) -> bool {
     let changed = map.get(&key) != Some(&object);
     if changed {
         map.insert(key, object);

@@ -1,6 +1,6 @@
 //! Conditions of this cluster's ServiceExports (KEP-1645, `ServiceExportConditionType`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use agent_exports::local::InvalidExport;
@@ -9,15 +9,16 @@ use federation_model::{Import, ServiceId};
 use super::conflict;
 use super::services::ImportedService;
 use crate::catalog::{ExportValidity, Freshness};
-use crate::content::{Condition, ConditionKind, ConditionStatus};
+use crate::content::{Condition, ConditionKind, ConditionStatus, PENDING};
 use crate::input::{Input, PublishState};
 use crate::observed::{ObservedCondition, ObservedObject, ObservedObjects};
 
 /// Maximum length of a message, in characters. The API allows 32,768 bytes.
 const MAX_MESSAGE: usize = 2_048;
 
-/// The conditions of every ServiceExport that was checked.
+/// The conditions of every ServiceExport among `ids` that was checked.
 pub(super) fn conditions(
+    ids: &BTreeSet<ServiceId>,
     input: &Input,
     observed: &ObservedObjects,
     services: &[ImportedService<'_>],
@@ -66,9 +67,8 @@ pub(super) fn conditions(
             Some((id.clone(), conditions))
         };
 
-    observed
-        .exports
-        .iter()
+    ids.iter()
+        .filter_map(|id| Some((id, observed.exports.get(id)?)))
         .filter(exists)
         .filter_map(with_conditions)
         .collect()
@@ -170,7 +170,7 @@ fn ready(publish_state: Option<&PublishState>, in_catalog: bool) -> Condition {
         _ if in_catalog => (ConditionStatus::True, "Exported", EXPORTED.to_owned()),
         _ => {
             let message = "The federation has not accepted the export yet.";
-            (ConditionStatus::False, "Pending", message.to_owned())
+            (ConditionStatus::False, PENDING, message.to_owned())
         }
     };
 

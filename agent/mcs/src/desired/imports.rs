@@ -7,7 +7,9 @@ use federation_model::{ClusterId, ExportKind, IpFamily};
 
 use super::DesiredImport;
 use super::services::ImportedService;
-use crate::content::{Condition, ConditionKind, ConditionStatus, ImportContent, ImportStatus};
+use crate::content::{
+    Condition, ConditionKind, ConditionStatus, ImportContent, ImportStatus, PENDING,
+};
 use crate::input::Input;
 use crate::metadata;
 use crate::observed::{Capabilities, ImportField};
@@ -156,13 +158,13 @@ fn ready(service: &ImportedService<'_>, input: &Input, families: &[IpFamily]) ->
     let (status, reason, message) = if needs_address && service.vip.is_none() {
         (
             ConditionStatus::False,
-            "Pending",
+            PENDING,
             "The federation has not assigned a VIP yet. ",
         )
     } else if needs_address && !vips(service, input).is_empty() {
         (
             ConditionStatus::False,
-            "Pending",
+            PENDING,
             "The derived Service has no cluster IP yet. ",
         )
     } else if families.is_empty() {

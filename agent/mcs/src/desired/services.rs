@@ -1,5 +1,7 @@
 //! The services that this cluster imports.
 
+use std::collections::BTreeSet;
+
 use federation_model::{ClusterId, Import, ServiceId, Vip};
 
 use crate::catalog::{Exporter, MergedService};
@@ -21,9 +23,10 @@ impl<'a> ImportedService<'a> {
     }
 }
 
-/// All services with an export that this cluster may see, by name. An own export that was not
-/// checked yet is included while its ServiceExport exists.
+/// The services among `ids` with an export that this cluster may see, by name. An own export that
+/// was not checked yet is included while its ServiceExport exists.
 pub(super) fn services<'a>(
+    ids: &'a BTreeSet<ServiceId>,
     input: &'a Input,
     observed: &ObservedObjects,
 ) -> Vec<ImportedService<'a>> {
@@ -34,7 +37,8 @@ pub(super) fn services<'a>(
             .is_some_and(|export| !export.deleting)
     };
 
-    let services = input.catalog.services.iter().filter_map(|(id, service)| {
+    let services = ids.iter().filter_map(|id| {
+        let service = input.catalog.services.get(id)?;
         let with_unchecked = if is_exported(id) {
             service.merged_with_unchecked.as_ref()
         } else {

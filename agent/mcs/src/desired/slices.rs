@@ -21,11 +21,11 @@ use crate::{metadata, names};
 pub(crate) const MAX_SLICE: usize = 1_000;
 
 /// The addresses of the local gateways, by IP family.
-pub(super) type Gateways = BTreeMap<IpFamily, Vec<IpAddr>>;
+pub(crate) type Gateways = BTreeMap<IpFamily, Vec<IpAddr>>;
 
 /// The ready gateways. While none is known, as after the start of the agent, those in the existing
 /// derived slices: an empty slice would serve no traffic at all.
-pub(super) fn gateways(input: &Input, observed: &ObservedObjects) -> Gateways {
+pub(crate) fn gateways(input: &Input, observed: &ObservedObjects) -> Gateways {
     let slices = observed
         .slices
         .values()

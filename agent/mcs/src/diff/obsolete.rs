@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use federation_model::Namespace;
+use federation_model::{Namespace, SharedMap};
 
 use crate::action::{Action, Object};
 use crate::desired::DesiredObjects;
@@ -43,7 +43,7 @@ pub(super) fn actions(
 }
 
 fn obsolete<'a, K: Ord, T, D>(
-    observed: &'a BTreeMap<K, Arc<ObservedObject<T>>>,
+    observed: &'a SharedMap<K, Arc<ObservedObject<T>>>,
     desired: &'a BTreeMap<K, D>,
 ) -> impl Iterator<Item = (&'a K, &'a Arc<ObservedObject<T>>)> {
     observed

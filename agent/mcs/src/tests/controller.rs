@@ -1,7 +1,9 @@
 //! Runs the controller core directly on the store of the fake API server.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
@@ -9,8 +11,36 @@ use serde_json::Value;
 use crate::render::render;
 use crate::testing::Store;
 use crate::{
-    Action, DesiredObjects, Input, ObservedObjects, desired_objects, diff, metadata, names,
+    Action, DesiredObjects, Input, ObservedObjects, Reconciler, Rejections, desired_objects, diff,
+    metadata, names, unmanaged_objects,
 };
+
+thread_local! {
+    /// It sees all rounds of a test, and all cases of a property.
+    static RECONCILER: RefCell<Reconciler> = RefCell::default();
+}
+
+/// Compares all objects, and checks that the [`Reconciler`] has the same result.
+pub(super) fn decide(input: &Input, observed: &ObservedObjects) -> (DesiredObjects, Vec<Action>) {
+    let desired = desired_objects(input, observed);
+    let actions = diff(&desired, observed);
+    let by_object = |actions: &[Action]| {
+        let mut actions = actions.to_vec();
+        actions.sort_by_key(Action::object);
+        actions
+    };
+
+    RECONCILER.with_borrow_mut(|reconciler| {
+        reconciler.update(&Arc::new(input.clone()), observed, Rejections::new());
+        assert_eq!(reconciler.desired(), &desired);
+        assert_eq!(by_object(reconciler.missing_writes()), by_object(&actions));
+
+        let unmanaged = unmanaged_objects(&desired, observed);
+        assert_eq!(reconciler.unmanaged(), &BTreeSet::from_iter(unmanaged));
+    });
+
+    (desired, actions)
+}
 
 impl Store {
     /// Creates an object as another client.
@@ -38,8 +68,7 @@ impl Store {
         now: &str,
     ) -> (DesiredObjects, Vec<Action>) {
         let observed = self.observe();
-        let desired = desired_objects(input, &observed);
-        let actions = diff(&desired, &observed);
+        let (desired, actions) = decide(input, &observed);
         self.apply_actions(&actions, &observed, now);
         (desired, actions)
     }

@@ -10,11 +10,12 @@ use federation_model::ServiceId;
 use federation_model::export::Protocol;
 use serde_json::{Value, json};
 
+use super::controller::decide;
 use super::fixture::setup;
 use crate::labeled::LabeledService;
-use crate::new_exports::DELAY;
+use crate::postponed_writes::EXPORT_DELAY;
 use crate::testing::Store;
-use crate::{Action, FailoverState, Freshness, Input, NewExports, desired_objects, diff};
+use crate::{Action, FailoverState, Freshness, Input, ObservedObjects, PostponedWrites};
 
 const SLICE: &str = "EndpointSlice demo/echo-failover-2soqq2mch7-v4";
 const EXPORT: &str = "ServiceExport demo/echo";
@@ -72,8 +73,7 @@ impl Cluster {
             observed.exports_by_label = true;
             observed.labeled.set(&echo(), labeled.clone().map(Arc::new));
 
-            let desired = desired_objects(&self.input, &observed);
-            let actions = diff(&desired, &observed);
+            let (desired, actions) = decide(&self.input, &observed);
             if actions.is_empty() {
                 return desired.failover_states.get(&echo()).copied();
             }
@@ -183,19 +183,19 @@ fn export_that_a_user_has_applied_stays() {
 
 #[test]
 fn new_export_waits_for_a_handwritten_one() {
-    let mut new_exports = NewExports::default();
+    let mut postponed = PostponedWrites::default();
     let mut is_created_at = |now| {
         let service_uid = String::new();
         let mut actions = vec![Action::CreateExport {
             id: echo(),
             service_uid,
         }];
-        new_exports.postpone_creations(&mut actions, now);
-        (!actions.is_empty(), new_exports.next_creation())
+        postponed.postpone(&mut actions, &ObservedObjects::default(), now);
+        (!actions.is_empty(), postponed.next_write())
     };
 
-    assert_eq!(is_created_at(Duration::ZERO), (false, Some(DELAY)));
-    assert_eq!(is_created_at(DELAY), (true, None));
+    assert_eq!(is_created_at(Duration::ZERO), (false, Some(EXPORT_DELAY)));
+    assert_eq!(is_created_at(EXPORT_DELAY), (true, None));
 }
 
 #[test]

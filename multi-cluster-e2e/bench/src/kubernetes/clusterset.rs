@@ -119,6 +119,20 @@ impl Clusterset {
         Ok(())
     }
 
+    /// How often the controllers of both agents have compared the objects of all services.
+    pub(super) async fn full_passes(&self) -> anyhow::Result<f64> {
+        let mut passes = 0.0;
+        for agent in &self.agents {
+            let metrics = self.lab.observer().get(*agent, "/metrics").await?;
+            let counter = metrics
+                .lines()
+                .find_map(|line| line.strip_prefix("isthmus_agent_apply_full_passes_total "));
+            passes += counter.map_or(Ok(f64::NAN), str::parse)?;
+        }
+
+        Ok(passes)
+    }
+
     /// Adds the last log lines of the agents to an error.
     pub(super) fn with_logs(&self, error: &anyhow::Error) -> anyhow::Error {
         with_logs(&self.lab, error)

@@ -54,20 +54,16 @@ impl Imports {
         ready.get(name).copied()
     }
 
-    /// Waits until all imports are ready, and returns when the last one was.
+    /// Waits until all imports are ready, and returns when each one was.
     pub(super) async fn wait_all_ready(
         &self,
         names: impl Iterator<Item = &str> + Clone,
         limit: Duration,
-    ) -> anyhow::Result<Instant> {
+    ) -> anyhow::Result<Vec<Instant>> {
         let mut ready = self.ready.clone();
         let all = |ready: &ReadyTimes| names.clone().all(|name| ready.contains_key(name));
         if let Ok(Ok(ready)) = timeout(limit, ready.wait_for(all)).await {
-            return Ok(names
-                .filter_map(|name| ready.get(name))
-                .max()
-                .copied()
-                .unwrap_or_else(Instant::now));
+            return Ok(names.filter_map(|name| ready.get(name)).copied().collect());
         }
 
         let ready = self.ready.borrow();

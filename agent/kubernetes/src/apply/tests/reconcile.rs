@@ -143,6 +143,8 @@ async fn manual_change_is_reverted_and_removed_export_deleted() {
 #[tokio::test(start_paused = true)]
 async fn writes_are_limited_and_never_concurrent_for_one_object() {
     let harness = Harness::new(100);
+    harness.settled().await;
+    let created = harness.fake.calls().len();
     harness.fake.set_latency(Duration::from_millis(20));
 
     for port in 81..90 {
@@ -157,7 +159,7 @@ async fn writes_are_limited_and_never_concurrent_for_one_object() {
 
     // Writes that were replaced in the queue are not sent.
     assert!(
-        harness.fake.calls().len() < 9 * 600,
+        harness.fake.calls().len() - created < 9 * 300,
         "{}",
         harness.fake.calls().len()
     );
@@ -167,7 +169,7 @@ async fn writes_are_limited_and_never_concurrent_for_one_object() {
 async fn drain_finishes_running_writes_and_starts_none() {
     let mut harness = Harness::new(100);
     harness.fake.set_latency(Duration::from_secs(1));
-    eventually(LONG, async || harness.status().in_flight == 32)
+    eventually(LONG, async || harness.status().in_flight == 8)
         .await
         .unwrap();
 
@@ -178,14 +180,14 @@ async fn drain_finishes_running_writes_and_starts_none() {
     );
 
     harness.task.await.unwrap();
-    assert_eq!(harness.fake.calls().len(), 32);
+    assert_eq!(harness.fake.calls().len(), 8);
     assert_eq!(
         harness.fake.edit(|store| store
             .objects
             .keys()
             .filter(|path| path.contains("serviceimports"))
             .count()),
-        32
+        8
     );
 }
 
