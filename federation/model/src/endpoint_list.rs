@@ -170,7 +170,7 @@ impl FromIterator<(EndpointId, ListedEndpoint)> for EndpointList {
         let mut classes: HashSet<Arc<EndpointClass>> = HashSet::new();
 
         // Most endpoints already share their class, and need no hash of its labels.
-        let mut interned: HashSet<*const EndpointClass> = HashSet::new();
+        let mut interned: BTreeSet<*const EndpointClass> = BTreeSet::new();
         let intern = |(id, mut endpoint): (EndpointId, ListedEndpoint)| {
             if !interned.contains(&Arc::as_ptr(&endpoint.class)) {
                 match classes.get(&endpoint.class) {

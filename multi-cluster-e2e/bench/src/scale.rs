@@ -240,6 +240,12 @@ async fn run(lab: &Arc<Lab>, options: &Options) -> anyhow::Result<Vec<BenchResul
         ),
         result("server-cpu", "%", percent(cpu), 3),
         result("agents-cpu", "%", percent(own_cpu), count),
+        result(
+            "delivery-cpu",
+            "us",
+            1e6 * (cpu + own_cpu).as_secs_f64() / deliveries as f64,
+            deliveries,
+        ),
         result("next-commit", "ms", millis(first), 1).with_target(TARGET_COMMIT),
         result("all-commit", "ms", millis(last), count),
     ]);

@@ -59,6 +59,8 @@ pub(super) struct Assembler {
     mode: Mode,
     /// Whether `published` lacks something that patches build on.
     needs_snapshot: bool,
+    /// [`FederationView::awaits_agents`] of `published`.
+    awaits_agents: bool,
 }
 
 impl Assembler {
@@ -68,6 +70,7 @@ impl Assembler {
         let needs_snapshot = next.lacks_fields;
         Self {
             timeline: next.timeline,
+            awaits_agents: next.awaits_agents(),
             published: last_known_good,
             revision,
             next,
@@ -136,10 +139,8 @@ impl Assembler {
                 Ok(Step::Incomplete)
             }
             Message::Patch(patch) => {
-                if !self
-                    .next
-                    .patch(&patch.try_into().map_err(AssemblerError::InvalidItem)?)
-                {
+                let patch = patch.try_into().map_err(AssemblerError::InvalidItem)?;
+                if !self.next.patch(&patch) {
                     self.needs_snapshot = true;
                     return Err(AssemblerError::Protocol("patch of an unknown export"));
                 }
@@ -215,6 +216,19 @@ impl Assembler {
         }
     }
 
+    /// A view that only changes endpoints needs no look at each cluster.
+    fn keep_through_restore(&mut self, view: &mut FederationView) {
+        if self.awaits_agents || view.clusters != self.published.clusters {
+            self.awaits_agents = view.awaits_agents();
+        }
+
+        view.replaced_servers.clear();
+        if self.awaits_agents {
+            view.keep_unpublished(&self.published);
+            view.keep_replaced_servers(&self.published);
+        }
+    }
+
     fn complete(&mut self, leader_time: Option<UnixMillis>) -> Step {
         let mut view = None;
         if self.changed {
@@ -223,8 +237,7 @@ impl Assembler {
             self.next.timeline = self.timeline;
 
             let mut complete = self.next.clone();
-            complete.keep_unpublished(&self.published);
-            complete.keep_replaced_servers(&self.published);
+            self.keep_through_restore(&mut complete);
             self.published = Arc::new(complete);
             view = Some(Arc::clone(&self.published));
         }

@@ -65,7 +65,12 @@ impl<S: Stream<Item = Result<wire::WatchResponse, Status>> + Unpin> Coalesced<S>
             // These are soon followed by another `Progress`. A snapshot may take much longer.
             if matches!(
                 next,
-                Some(Message::Upsert(_) | Message::Remove(_) | Message::Progress(_))
+                Some(
+                    Message::Upsert(_)
+                        | Message::Patch(_)
+                        | Message::Remove(_)
+                        | Message::Progress(_)
+                )
             ) {
                 return true;
             }
@@ -124,7 +129,7 @@ mod tests {
             change(),
             progress(2),
             progress(3),
-            change(),
+            response(Message::Patch(Default::default())),
             progress(4),
         ];
 

@@ -1,8 +1,9 @@
 //! Changes of an export whose size does not depend on the number of its endpoints.
 
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +12,7 @@ use crate::endpoint::Endpoint;
 use crate::export::Export;
 
 /// Which patches a receiver can apply.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum PatchSupport {
     /// It needs whole exports.
     None,
@@ -33,7 +34,7 @@ impl PatchSupport {
 }
 
 /// What a patch can replace in an export.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum EndpointKey {
     /// An entry of the endpoint list.
     Listed(EndpointId),
@@ -113,20 +114,8 @@ impl ExportPatch {
     pub fn apply(&self, old: &Export) -> Option<Export> {
         let mut new = self.export.clone();
         if let Some(changed) = &self.export.endpoint_list {
-            let changed = changed.endpoints();
-            let is_kept = |id: &EndpointId| !self.removed.contains(id) && !changed.contains_key(id);
-            let kept = old
-                .endpoint_list
-                .as_ref()?
-                .endpoints()
-                .iter()
-                .filter(|(id, _)| is_kept(id));
-
-            new.endpoint_list = Some(
-                kept.chain(changed)
-                    .map(|(id, endpoint)| (*id, endpoint.clone()))
-                    .collect(),
-            );
+            let list = old.endpoint_list.as_ref()?;
+            new.endpoint_list = Some(list.patched(changed, &self.removed));
         }
 
         if let Some(changed) = &self.changed_addresses {
@@ -193,6 +182,31 @@ fn changed_addresses(old: &[Endpoint], new: &[Endpoint]) -> BTreeSet<IpAddr> {
 }
 
 impl EndpointList {
+    /// A copy without the `removed` endpoints, and with the `changed` ones.
+    fn patched(&self, changed: &Self, removed: &BTreeSet<EndpointId>) -> Self {
+        let mut endpoints = BTreeMap::clone(&self.0);
+        for id in removed {
+            endpoints.remove(id);
+        }
+
+        // Most changes keep the class of the endpoint, and need no search for it.
+        let mut has_other_class = false;
+        for (id, endpoint) in changed.endpoints() {
+            let mut endpoint = endpoint.clone();
+            match self.0.get(id) {
+                Some(old) if old.class == endpoint.class => endpoint.class = Arc::clone(&old.class),
+                _ => has_other_class = true,
+            }
+            endpoints.insert(*id, endpoint);
+        }
+
+        if has_other_class {
+            endpoints.into_iter().collect()
+        } else {
+            Self(Arc::new(endpoints))
+        }
+    }
+
     /// The endpoints that `new` adds, removes or changes.
     pub fn changed(&self, new: &Self) -> Vec<EndpointId> {
         let removed = self.0.keys().filter(|id| !new.0.contains_key(id));

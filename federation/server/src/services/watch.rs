@@ -4,13 +4,14 @@
 //! watcher therefore costs one page of entries, and several changes of one entry reach it as one.
 //! The protocol is in docs/internals/catalog.md.
 //!
-//! Reading order: [`snapshots`] and [`feed`] (what to send) → [`batching`] (when) → [`encoder`] →
-//! [`lag`] → this file.
+//! Reading order: [`snapshots`] and [`feed`] (what to send) → [`batching`] (when) → [`encoder`] and
+//! [`patches`] → [`lag`] → this file.
 
 mod batching;
 mod encoder;
 mod feed;
 mod lag;
+mod patches;
 mod signed_state;
 mod snapshots;
 
@@ -20,7 +21,7 @@ use std::time::Duration;
 
 use federation_api::federation as wire;
 use federation_api::federation::watch_response::Message;
-use federation_model::{ClusterId, Incarnation, PatchSupport, Revision, SignedOperatorState};
+use federation_model::{ClusterId, Incarnation, Item, PatchSupport, Revision, SignedOperatorState};
 use futures::stream;
 use prost::Message as _;
 use tokio::sync::watch;
@@ -32,6 +33,7 @@ use self::encoder::Encoder;
 use self::feed::{Event, Feed, Next};
 use self::lag::WatchPosition;
 pub use self::lag::{Lag, WatchLags};
+use self::patches::PatchEncoder;
 use self::signed_state::SignedStateCache;
 use self::snapshots::SharedSnapshots;
 use super::history::WatchStart;
@@ -48,6 +50,7 @@ const GRPC_HEADER_BYTES: usize = 5;
 pub struct SharedWatchState {
     snapshots: SharedSnapshots,
     encoder: Encoder,
+    patches: PatchEncoder,
     signed_state: SignedStateCache,
     /// The position of each watch.
     pub lags: Arc<WatchLags>,
@@ -209,7 +212,10 @@ impl Watch {
         match event {
             Event::SnapshotBegin => Message::SnapshotBegin(wire::SnapshotBegin {}),
             Event::Upsert(item) => Message::Upsert(self.context.watch.encoder.item(item)),
-            Event::Patch(patch) => Message::Patch(patch.as_ref().into()),
+            Event::Patch(change) => match self.context.watch.patches.encode(change) {
+                Some(patch) => Message::Patch(patch),
+                None => self.message(&Event::Upsert(Item::Export(Arc::clone(&change.export)))),
+            },
             Event::Remove(key) => Message::Remove(key.into()),
             Event::SnapshotEnd(revision, incarnation) => Message::SnapshotEnd(wire::SnapshotEnd {
                 revision: revision.0,

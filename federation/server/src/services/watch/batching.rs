@@ -1,17 +1,17 @@
 //! Delays watchers that have just sent changes, so that frequent changes travel in batches.
 //!
 //! The cost of a change is mostly the wake-up, the encryption and the system call at both ends.
-//! After sending changes a watcher pauses for about as long as sending them to all watchers takes,
-//! at most 40 ms. A single change after a pause is sent at once.
+//! After sending changes a watcher pauses for about four times as long as sending them to all
+//! watchers takes, at most 60 ms. A single change after a pause is sent at once.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Estimated cost of sending one change to one watcher, at both ends.
-const COST_PER_CHANGE: Duration = Duration::from_micros(60);
+/// The pause for each change and watcher. Sending one costs about 60 µs, at both ends together.
+const DELAY_PER_CHANGE: Duration = Duration::from_micros(250);
 /// Longest pause.
-const MAX_DELAY: Duration = Duration::from_millis(40);
+const MAX_DELAY: Duration = Duration::from_millis(60);
 
 /// The pause of one watcher.
 #[derive(Debug, Default)]
@@ -26,7 +26,8 @@ impl BatchDelay {
         let messages = u32::try_from(changes)
             .unwrap_or(u32::MAX)
             .saturating_mul(watchers);
-        self.until = Some(Instant::now() + COST_PER_CHANGE.saturating_mul(messages).min(MAX_DELAY));
+        self.until =
+            Some(Instant::now() + DELAY_PER_CHANGE.saturating_mul(messages).min(MAX_DELAY));
     }
 
     /// Returns the end of the pause, once; `None` if it is over.
@@ -47,11 +48,11 @@ mod tests {
         delay.start(2, 100);
         assert_eq!(
             delay.take(),
-            Some(Instant::now() + Duration::from_millis(12))
+            Some(Instant::now() + Duration::from_millis(50))
         );
 
         delay.start(2, 100);
-        tokio::time::advance(Duration::from_millis(12)).await;
+        tokio::time::advance(Duration::from_millis(50)).await;
         assert_eq!(delay.take(), None);
     }
 

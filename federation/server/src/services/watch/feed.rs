@@ -1,12 +1,12 @@
 //! Decides what one watcher receives next. Pure: the catalog and its changes are parameters.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use federation_model::state::{Change, ChangeLog, Position};
-use federation_model::{
-    ClusterId, ExportPatch, Incarnation, Item, ItemKey, PatchSupport, Revision, State,
-};
+use federation_model::{ClusterId, Incarnation, Item, ItemKey, PatchSupport, Revision, State};
 
+use super::patches::ExportChange;
 use super::snapshots::{SharedSnapshots, SnapshotReader};
 
 /// Number of catalog entries processed at once.
@@ -21,7 +21,7 @@ pub(super) enum Event {
     /// Adds or replaces an entry.
     Upsert(Item),
     /// Changes an export that the watcher has.
-    Patch(Box<ExportPatch>),
+    Patch(ExportChange),
     /// Removes an entry that was deleted or is no longer visible.
     Remove(ItemKey),
     SnapshotEnd(Revision, Incarnation),
@@ -160,7 +160,7 @@ impl Feed {
             let key = change.key();
             let event = match state.visible(&self.cluster, key) {
                 Some(item) => match self.patch(&item, change) {
-                    Some(patch) => Event::Patch(patch.into()),
+                    Some(patch) => Event::Patch(patch),
                     None => Event::Upsert(item),
                 },
                 None if change.may_have_been_visible_to(&self.cluster) => {
@@ -187,16 +187,17 @@ impl Feed {
         Next::CaughtUp(revision)
     }
 
-    /// Returns the change of an export as a patch, if the watcher can apply one.
-    fn patch(&self, item: &Item, change: &Change) -> Option<ExportPatch> {
-        match item {
-            Item::Export(export) => ExportPatch::of(
-                export,
-                change.endpoints_after(self.complete)?,
-                self.patch_support,
-            ),
-            _ => None,
-        }
+    /// Returns the changed endpoints, if the watcher has an earlier version of the export.
+    fn patch(&self, item: &Item, change: &Change) -> Option<ExportChange> {
+        let Item::Export(export) = item else {
+            return None;
+        };
+
+        Some(ExportChange {
+            export: Arc::clone(export),
+            endpoints: change.endpoints_after(self.complete)?.collect(),
+            support: self.patch_support,
+        })
     }
 
     fn start_snapshot(

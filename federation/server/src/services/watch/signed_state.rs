@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use federation_api::MAX_MESSAGE_BYTES;
-use federation_model::{OperatorState, SignedOperatorState};
+use federation_model::{OperatorState, Revision, SignedOperatorState};
 use federation_trust::operator_state;
 use tokio::time::Instant;
 
@@ -22,6 +22,8 @@ pub(super) struct SignedStateCache(Mutex<Option<Cached>>);
 #[derive(Debug)]
 struct Cached {
     state: OperatorState,
+    /// `state` is at least as new.
+    revision: Revision,
     /// Absent if it is too large.
     signed: Option<Arc<SignedOperatorState>>,
     addresses_read_at: Instant,
@@ -31,8 +33,12 @@ impl SignedStateCache {
     /// The signed state of the present catalog. The pointer changes only with the content.
     pub(super) fn current(&self, context: &Context) -> Option<Arc<SignedOperatorState>> {
         let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let revision = context.node.read(|state, _| state.revision());
         let (servers, addresses_read_at) = match &*cached {
             Some(last) if last.addresses_read_at.elapsed() < ADDRESSES_LIFETIME => {
+                if last.revision == revision {
+                    return last.signed.clone();
+                }
                 (last.state.servers.clone(), last.addresses_read_at)
             }
             _ => (context.agent_addresses().ok()?, Instant::now()),
@@ -50,6 +56,7 @@ impl SignedStateCache {
         cached
             .insert(Cached {
                 state,
+                revision,
                 signed,
                 addresses_read_at,
             })

@@ -186,9 +186,10 @@ impl Watcher {
                     self.received_keys.insert(item.key());
                     self.view.upsert(item);
                 }
-                Event::Patch(patch) => {
-                    assert!(self.view.patch(&patch) && self.number != OLD_WATCHER)
-                }
+                Event::Patch(change) => match change.to_patch() {
+                    Some(patch) => assert!(self.view.patch(&patch) && self.number != OLD_WATCHER),
+                    None => self.view.upsert(Item::Export(change.export)),
+                },
                 Event::Remove(key) => {
                     self.view.remove(&key);
                     self.received_keys.insert(key);
@@ -313,9 +314,10 @@ fn watcher_receives_only_the_changed_endpoints() {
     catalog.put(0, 1, ExportScope::All);
     watcher.read(&catalog);
 
-    let Some(Event::Patch(patch)) = watcher.pending.front() else {
+    let Some(Event::Patch(change)) = watcher.pending.front() else {
         panic!("{:?}", watcher.pending)
     };
+    let patch = change.to_patch().unwrap();
 
     let listed = patch
         .export
