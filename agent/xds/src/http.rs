@@ -1,6 +1,7 @@
 //! Settings of HTTP connections, so that a proxy changes as little as possible of what clients and
 //! services send.
 
+mod composite;
 pub(crate) mod linger;
 pub(crate) mod mutation;
 pub(crate) mod route;
@@ -92,9 +93,8 @@ pub(crate) fn manager(
         early_header_mutation_extensions: vec![mutation::early(
             mutations.into_iter().chain(upgrade::rename()).collect(),
         )],
-        http_filters: linger::filters()
+        http_filters: linger::filters(upgrade::restore())
             .into_iter()
-            .chain([upgrade::restore()])
             .chain(filters)
             .chain([router])
             .collect(),

@@ -30,7 +30,6 @@ use federation_model::AppProtocol;
 use hcm::http_connection_manager::{
     ForwardClientCertDetails, RouteSpecifier, SetCurrentClientCertDetails,
 };
-use rds::route_action::ClusterSpecifier;
 
 use self::chain::Chain;
 use super::http;
@@ -254,11 +253,7 @@ pub(crate) fn http_manager(
         virtual_hosts: vec![rds::VirtualHost {
             domains: vec!["*".to_owned()],
             request_body_buffer_limit: Some(http::linger::GATHER_LIMIT),
-            ..route::forward_all(
-                APPLICATION.to_owned(),
-                ClusterSpecifier::Cluster(cluster.to_owned()),
-                None,
-            )
+            ..route::forward_to_application(APPLICATION.to_owned(), cluster)
         }],
         ..rds::RouteConfiguration::default()
     };

@@ -6,8 +6,8 @@ use agent_envoy_api::xds::core::v3::TypedExtensionConfig;
 use agent_envoy_api::xds::r#type::matcher::v3::{
     Matcher, RegexMatcher, StringMatcher, matcher, regex_matcher,
 };
+use matcher::matcher_list::Predicate;
 use matcher::matcher_list::predicate::{MatchType, PredicateList, SinglePredicate};
-use matcher::matcher_list::{FieldMatcher, Predicate};
 use matcher::matcher_tree::MatchMap;
 use matcher::{MatcherList, MatcherTree, MatcherType, on_match};
 use prost::{Message, Name};
@@ -15,6 +15,7 @@ use prost::{Message, Name};
 use super::messages::any;
 
 pub(crate) use matcher::OnMatch;
+pub(crate) use matcher::matcher_list::FieldMatcher;
 pub(crate) use matcher::matcher_tree::TreeType;
 
 /// The values of the application protocol if Envoy has detected HTTP. Envoy writes each protocol in
@@ -44,45 +45,60 @@ pub(crate) fn action<M: Message + Name>(name: &str, config: &M) -> OnMatch {
     }
 }
 
-/// Selects `then` for requests in which none of these headers matches its regular expression. Envoy
-/// needs at least two.
-pub(crate) fn unless_headers(headers: &[(&str, &str)], then: OnMatch) -> Matcher {
-    let predicate = |match_type| Predicate {
-        match_type: Some(match_type),
-    };
-
-    let differs = |&(name, regex): &(&str, &str)| {
-        let regex = RegexMatcher {
-            google_re2: Some(regex_matcher::GoogleRe2 {}),
-            regex: regex.to_owned(),
-        };
-
-        let matches = MatchType::SinglePredicate(SinglePredicate {
-            input: Some(extension(
-                "input",
-                &HttpRequestHeaderMatchInput {
-                    header_name: name.to_owned(),
-                },
-            )),
-            value_match: Some(StringMatcher {
-                safe_regex: Some(regex),
-            }),
-        });
-
-        predicate(MatchType::NotMatcher(Box::new(predicate(matches))))
-    };
-
-    let all = MatchType::AndMatcher(PredicateList {
-        predicate: headers.iter().map(differs).collect(),
-    });
-    let matchers = vec![FieldMatcher {
-        predicate: Some(predicate(all)),
-        on_match: Some(then),
-    }];
-
+/// Selects the action of the first case that matches, if any.
+pub(crate) fn first_of(cases: impl IntoIterator<Item = FieldMatcher>) -> Matcher {
+    let matchers = cases.into_iter().collect();
     Matcher {
         matcher_type: Some(MatcherType::MatcherList(MatcherList { matchers })),
         on_no_match: None,
+    }
+}
+
+/// Selects `then` for requests with this header.
+pub(crate) fn if_header(name: &str, then: OnMatch) -> FieldMatcher {
+    FieldMatcher {
+        predicate: Some(header_matches(name, "(?s).*")),
+        on_match: Some(then),
+    }
+}
+
+/// Selects `then` for requests in which none of these headers matches its regular expression. Envoy
+/// needs at least two.
+pub(crate) fn unless_headers(headers: &[(&str, &str)], then: OnMatch) -> FieldMatcher {
+    let differences = headers.iter().map(|(name, regex)| {
+        predicate(MatchType::NotMatcher(Box::new(header_matches(name, regex))))
+    });
+    let all = MatchType::AndMatcher(PredicateList {
+        predicate: differences.collect(),
+    });
+
+    FieldMatcher {
+        predicate: Some(predicate(all)),
+        on_match: Some(then),
+    }
+}
+
+/// A missing header matches no expression.
+fn header_matches(name: &str, regex: &str) -> Predicate {
+    let input = HttpRequestHeaderMatchInput {
+        header_name: name.to_owned(),
+    };
+    let regex = RegexMatcher {
+        google_re2: Some(regex_matcher::GoogleRe2 {}),
+        regex: regex.to_owned(),
+    };
+
+    predicate(MatchType::SinglePredicate(SinglePredicate {
+        input: Some(extension("input", &input)),
+        value_match: Some(StringMatcher {
+            safe_regex: Some(regex),
+        }),
+    }))
+}
+
+fn predicate(match_type: MatchType) -> Predicate {
+    Predicate {
+        match_type: Some(match_type),
     }
 }
 

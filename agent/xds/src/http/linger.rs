@@ -6,15 +6,12 @@ use std::sync::LazyLock;
 
 use agent_envoy_api::envoy::config::cluster::v3 as cds;
 use agent_envoy_api::envoy::config::core::v3::{Address, Pipe, address};
-use agent_envoy_api::envoy::extensions::filters::http::composite::v3::{
-    Composite, ExecuteFilterAction,
-};
 use agent_envoy_api::envoy::extensions::filters::http::lua::v3::Lua;
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
 
-use super::http_filter;
-use crate::common::matcher;
-use crate::common::messages::{extension, inline};
+use super::composite;
+use crate::common::matcher::{self, FieldMatcher};
+use crate::common::messages::inline;
 use crate::resource::{Resource, ResourceSet};
 use crate::upstream::{cluster, endpoint};
 
@@ -36,27 +33,32 @@ pub(crate) static CLUSTERS: LazyLock<ResourceSet> = LazyLock::new(|| {
     [(name, Resource::new(&timer))].into()
 });
 
+const HOLD: &str = "linger_hold";
 const SPLIT: &str = "linger_split";
+const GATHER: &str = "linger_gather";
 
 /// Envoy's default buffer. If an EnvoyFilter lowers that of the listener, `gather.lua` would get 413.
 pub(crate) const GATHER_LIMIT: u64 = 1024 * 1024;
 
 /// Requests that need no lingering close, and do not pay for Lua. A body below 10,000 bytes fits
 /// into TCP's initial window, so it arrives with the headers. gRPC uses HTTP/2, which ends an
-/// upload without closing the connection.
-const EXEMPT: [(&str, &str); 3] = [
+/// upload without closing the connection. An upgrade has no body.
+const EXEMPT: [(&str, &str); 4] = [
     (":method", "GET|HEAD|DELETE|OPTIONS|CONNECT"),
     ("content-length", "[0-9]{1,4}"),
     ("content-type", "application/grpc([+;].*)?"),
+    ("upgrade", "(?s).*"),
 ];
 
 /// They must be the first filters, to see the responses of all others. Responses pass them in
 /// reverse order. In one composite filter, the first script would not see the body that the second
-/// one adds.
-pub(super) fn filters() -> [HttpFilter; 2] {
+/// one adds. The first filter also handles `upgrades`.
+pub(super) fn filters(upgrades: FieldMatcher) -> [HttpFilter; 2] {
+    let hold = for_uploads(HOLD, include_str!("linger/hold.lua"));
+    let split = for_uploads(SPLIT, include_str!("linger/split.lua"));
     [
-        for_uploads("linger_hold", include_str!("linger/hold.lua")),
-        for_uploads(SPLIT, include_str!("linger/split.lua")),
+        composite::filter(HOLD, [upgrades, hold]),
+        composite::filter(SPLIT, [split]),
     ]
 }
 
@@ -70,28 +72,16 @@ pub(crate) fn gather_small_uploads(filters: &mut [HttpFilter]) {
     );
 
     if let Some(filter) = filters.iter_mut().find(|filter| filter.name == SPLIT) {
-        *filter = for_uploads("linger_gather", SCRIPTS);
+        *filter = composite::filter(GATHER, [for_uploads(GATHER, SCRIPTS)]);
     }
 }
 
-fn for_uploads(name: &str, script: &str) -> HttpFilter {
+fn for_uploads(name: &str, script: &str) -> FieldMatcher {
     let lua = Lua {
         default_source_code: Some(inline(script.to_owned())),
         clear_route_cache: Some(false),
         shared_vm_id: name.to_owned(),
     };
 
-    let run = matcher::action(
-        name,
-        &ExecuteFilterAction {
-            typed_config: Some(extension(name, &lua)),
-        },
-    );
-
-    http_filter(
-        name,
-        &Composite {
-            matcher: Some(matcher::unless_headers(&EXEMPT, run)),
-        },
-    )
+    matcher::unless_headers(&EXEMPT, composite::run(name, &lua))
 }

@@ -145,3 +145,20 @@ pub(crate) fn forward_all(
         ..rds::VirtualHost::default()
     }
 }
+
+/// [`forward_all`] to a cluster with one endpoint. A retry has no other endpoint to select, and
+/// Envoy would set up that selection for each request.
+pub(crate) fn forward_to_application(name: String, cluster: &str) -> rds::VirtualHost {
+    let mut host = forward_all(name, ClusterSpecifier::Cluster(cluster.to_owned()), None);
+    for route in &mut host.routes {
+        if let Some(rds::route::Action::Route(action)) = &mut route.action
+            && let Some(retries) = &mut action.retry_policy
+        {
+            retries.retry_host_predicate.clear();
+            retries.host_selection_retry_max_attempts = 0;
+            retries.retry_priority = None;
+        }
+    }
+
+    host
+}

@@ -13,7 +13,7 @@ use agent_policy::{Action, Destination, HashKey, HeaderChanges, HttpMatch, PortR
 
 use crate::common::messages::inline;
 
-pub(crate) use filters::{filters, fraction};
+pub(crate) use filters::{filters, filters_by_route, fraction};
 pub(crate) use matching::text;
 
 /// The destination of requests, as its rules see it: a service port, or the port of a Gateway.

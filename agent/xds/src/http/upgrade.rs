@@ -4,12 +4,12 @@
 
 use agent_envoy_api::envoy::config::common::mutation_rules::v3::HeaderMutation;
 use agent_envoy_api::envoy::extensions::filters::http::header_mutation::v3 as filter;
-use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::UpgradeConfig;
 
-use super::http_filter;
+use super::composite;
 use super::mutation::HeaderAppendAction::{OverwriteIfExists, OverwriteIfExistsOrAdd};
 use super::mutation::{remove, set};
+use crate::common::matcher::{self, FieldMatcher};
 
 /// The header that keeps the original name.
 const SAVED: &str = "x-isthmus-upgrade";
@@ -37,7 +37,8 @@ pub(super) fn rename() -> [HeaderMutation; 2] {
     ]
 }
 
-pub(super) fn restore() -> HttpFilter {
+/// The case of a composite filter, which must precede the filters that read the header.
+pub(super) fn restore() -> FieldMatcher {
     let request_mutations = vec![
         set("upgrade", &format!("%REQ({SAVED})%"), OverwriteIfExists),
         remove(SAVED),
@@ -46,5 +47,6 @@ pub(super) fn restore() -> HttpFilter {
         request_mutations,
         ..filter::Mutations::default()
     });
-    http_filter("upgrade", &filter::HeaderMutation { mutations })
+    let restore = composite::run("upgrade", &filter::HeaderMutation { mutations });
+    matcher::if_header("upgrade", restore)
 }

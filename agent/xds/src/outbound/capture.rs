@@ -209,7 +209,7 @@ fn http_filters(selector: &str) -> Vec<lds::Filter> {
         ..http::manager(
             "outbound",
             vec![destination],
-            rules::filters()
+            rules::filters_by_route()
                 .into_iter()
                 .chain([await_cluster()])
                 .collect(),

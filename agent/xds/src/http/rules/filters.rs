@@ -28,6 +28,15 @@ pub(crate) fn filters() -> [HttpFilter; 2] {
     ]
 }
 
+/// The same where no later filter selects another route. Envoy then creates them only for the
+/// requests whose route configures them.
+pub(crate) fn filters_by_route() -> [HttpFilter; 2] {
+    filters().map(|filter| HttpFilter {
+        disabled: true,
+        ..filter
+    })
+}
+
 /// What a rule configures.
 pub(super) fn settings(fault: &Fault, cors: Option<&Cors>) -> BTreeMap<String, Any> {
     let fault = if *fault == Fault::default() {
