@@ -3,7 +3,8 @@
 //!
 //! - `attached`: a fifth of the routes is created at once. The time ends when the status of the
 //!   Gateway counts them all.
-//! - `new route`: a route is created. The time ends with its first response.
+//! - `new route`: a route is created, among a fiftieth of the routes and among all. The time ends
+//!   with its first response.
 //! - `all routes`: the memory with all routes, and the requests to the first route that have failed
 //!   meanwhile.
 //!
@@ -34,6 +35,8 @@ use crate::sidecars::cluster::MeshCluster;
 
 /// Maximum time of a measurement.
 const TIMEOUT: Duration = Duration::from_secs(300);
+/// Target for the time of a new route among all routes, compared with that among few.
+const TARGET_GROWTH: f64 = 3.0;
 /// The pause between two requests.
 const POLL: Duration = Duration::from_millis(2);
 
@@ -81,7 +84,8 @@ pub async fn measure(routes: usize, samples: usize) -> anyhow::Result<Vec<BenchR
 impl Run<'_> {
     async fn measure(&self, samples: usize) -> anyhow::Result<Vec<BenchResult>> {
         let routes = self.services.len();
-        let first = routes / 5;
+        let few = routes.div_ceil(50);
+        let batch = routes / 5;
 
         eprintln!("writing {routes} Services");
         self.cluster.create_services(&self.services).await?;
@@ -91,17 +95,20 @@ impl Run<'_> {
         envoy::start(self.cluster).await?;
         self.cluster.wait_idle().await?;
 
-        let attached = self.attach(0..first).await?;
+        self.attach(0..few).await?;
         self.wait_for_response(0).await?;
 
         let grow = async {
-            let few = self.add_one_by_one(first..first + samples).await?;
-            self.attach(first + samples..routes - samples).await?;
-            anyhow::Ok([few, self.add_one_by_one(routes - samples..routes).await?])
+            let among_few = self.add_one_by_one(few..few + samples).await?;
+            let next = few + samples;
+            let attached = self.attach(next..next + batch).await?;
+            self.attach(next + batch..routes - samples).await?;
+            let among_all = self.add_one_by_one(routes - samples..routes).await?;
+            anyhow::Ok((among_few, attached, among_all))
         };
 
         let mut failures = 0.0;
-        let [few, many] = tokio::select! {
+        let (among_few, attached, among_all) = tokio::select! {
             times = grow => times?,
             never = self.count_failures(&mut failures) => match never {},
         };
@@ -110,24 +117,23 @@ impl Run<'_> {
             BenchResult::lower_is_better("ingress", case, metric, unit, value, 1)
         };
         let mut results = vec![result(
-            format!("attached {first}"),
+            format!("attached {batch}"),
             "time",
             "ms",
             millis(attached),
         )];
-        for (count, times) in [(first, few), (routes, many)] {
-            for (metric, percent) in [("p50", 50), ("p99", 99)] {
-                let time = result(
-                    format!("new route at {count}"),
+        for (metric, percent) in [("p50", 50), ("p99", 99)] {
+            let time = BenchResult {
+                samples: among_all.count(),
+                ..result(
+                    format!("new route at {routes}"),
                     metric,
                     "ms",
-                    times.percentile_ms(percent),
-                );
-                results.push(BenchResult {
-                    samples: times.count(),
-                    ..time
-                });
-            }
+                    among_all.percentile_ms(percent),
+                )
+            };
+            let time = time.compared_with(format!("at {few}"), among_few.percentile_ms(percent));
+            results.push(time.with_target_ratio(TARGET_GROWTH));
         }
 
         let all = |metric, unit, value| result(format!("all {routes} routes"), metric, unit, value);

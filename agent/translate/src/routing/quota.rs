@@ -10,9 +10,9 @@ use std::sync::Arc;
 
 use agent_data_plane::sidecars::OutboundTrafficPolicy::RegistryOnly;
 use agent_ir::Imports;
-use agent_ir::memo::Memo;
+use agent_ir::memo::{Derived, Memo};
 use agent_objects::source_state::{Problem, Reason, Severity};
-use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey, Resource};
+use agent_objects::{FieldPath, HttpRoute, Kind, LocalObjects, ObjectKey, Resource};
 use agent_policy::Sidecar;
 use federation_model::{ServiceId, SharedMap};
 
@@ -78,6 +78,9 @@ pub(crate) struct AdmittedObjects {
 /// The resources, the sizes of services, and the number of endpoints of each ServiceEntry.
 type CostInput = (LocalObjects, ServiceSizes, BTreeMap<ObjectKey, usize>);
 
+/// The cost of one copy of the rules of each HTTPRoute. A cluster can have thousands of them.
+type RuleCosts = SharedMap<ObjectKey, usize>;
+
 type Rejected = Vec<(Problem, Remedy)>;
 
 /// Decides which resources the translation uses.
@@ -88,6 +91,7 @@ pub(crate) struct Admission {
     /// Saves the comparison of the input of `rejected`.
     admitted: Memo<(Arc<AdmittedObjects>, ServiceSizes), AdmittedObjects>,
     rejected: Memo<CostInput, Rejected>,
+    http_rules: Derived<SharedMap<ObjectKey, Arc<HttpRoute>>, ObjectKey, usize>,
 }
 
 impl Admission {
@@ -123,7 +127,14 @@ impl Admission {
                     sizes.clone(),
                     resolved.endpoints.clone(),
                 );
-                let rejected = self.rejected.get(input, |input| rejected(input, settings));
+                let http_rules = self
+                    .http_rules
+                    .update(&resolved.objects.http_routes, |key, route| {
+                        [(key.clone(), cost::routes::rules(&route.routes))]
+                    });
+                let rejected = self
+                    .rejected
+                    .get(input, |input| rejected(input, &http_rules, settings));
 
                 let mut admitted = AdmittedObjects::clone(resolved);
                 for (finding, remedy) in rejected.iter() {
@@ -170,11 +181,15 @@ fn charged_resources(objects: &LocalObjects) -> LocalObjects {
     }
 }
 
-fn rejected((objects, services, endpoints): &CostInput, settings: &MeshSettings) -> Rejected {
+fn rejected(
+    (objects, services, endpoints): &CostInput,
+    http_rules: &RuleCosts,
+    settings: &MeshSettings,
+) -> Rejected {
     let sidecars = sidecars_over_quota(objects, settings).into_iter();
     let targets = Targets::new(objects, services, endpoints, settings);
     sidecars
-        .chain(over_quota(objects, &targets, &settings.root))
+        .chain(over_quota(objects, http_rules, &targets, &settings.root))
         .collect()
 }
 

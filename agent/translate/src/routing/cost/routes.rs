@@ -261,13 +261,14 @@ impl Targets<'_> {
     }
 
     /// An HTTPRoute or a GRPCRoute, with its Gateways and ListenerSets, its ServiceEntries and its
-    /// `hostnames`.
+    /// `hostnames`. `one_copy` is the result of [`rules`].
     pub(in crate::routing) fn route(
         &self,
         key: &ObjectKey,
         routes: &HttpRoutes,
         [gateways, entries]: [&[ParentRef]; 2],
         hostnames: &[Hostname],
+        one_copy: usize,
     ) -> usize {
         let at_gateways = gateways
             .iter()
@@ -276,7 +277,7 @@ impl Targets<'_> {
             self.entry_ports(key, entries),
             self.parent_ports(key, routes),
         ]));
-        product([sum([BACKEND, rules(routes)]), copies])
+        product([sum([BACKEND, one_copy]), copies])
     }
 
     /// A TLSRoute, a TCPRoute or a UDPRoute. Each of its hosts has a filter chain with a copy of

@@ -13,8 +13,8 @@ use agent_objects::{
 };
 use agent_policy::{Clients, DestinationRule, RootNamespaces};
 
-use super::Quota;
-use crate::routing::cost::Targets;
+use super::{Quota, RuleCosts};
+use crate::routing::cost::{self, Targets};
 
 /// What happens to a resource that does not fit.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -110,13 +110,14 @@ struct ForeignCharge<'a> {
 /// namespace.
 pub(super) fn over_quota(
     objects: &LocalObjects,
+    http_rules: &RuleCosts,
     own: &Targets<'_>,
     root: &RootNamespaces,
 ) -> Vec<(Problem, Remedy)> {
     let mut all = own.clone();
     all.counts_foreign = true;
 
-    let mut charges = charges(objects, own, &all);
+    let mut charges = charges(objects, http_rules, own, &all);
     charges.retain(|charge| !root.contains(&charge.key.namespace));
     charges.sort_by_key(|charge| (charge.created, charge.key));
     let mut foreign = delegate_charges(objects, &all, root);
@@ -170,7 +171,12 @@ pub(super) fn over_quota(
     rejected
 }
 
-fn charges<'a>(objects: &'a LocalObjects, own: &Targets<'_>, all: &Targets<'_>) -> Vec<Charge<'a>> {
+fn charges<'a>(
+    objects: &'a LocalObjects,
+    http_rules: &RuleCosts,
+    own: &Targets<'_>,
+    all: &Targets<'_>,
+) -> Vec<Charge<'a>> {
     let mut charges = Vec::new();
     let mut add = |kind, key, created, cost: &dyn Fn(&Targets<'_>) -> usize| {
         charges.push(Charge {
@@ -192,13 +198,14 @@ fn charges<'a>(objects: &'a LocalObjects, own: &Targets<'_>, all: &Targets<'_>) 
             targets.virtual_service(key, service).rules
         });
     }
-    for (key, route) in &objects.http_routes {
+    for ((key, route), one_copy) in objects.http_routes.iter().zip(http_rules.values()) {
         let cost = |targets: &Targets<'_>| {
             targets.route(
                 key,
                 &route.routes,
                 [&route.gateways, &route.service_entries],
                 &route.hostnames,
+                *one_copy,
             )
         };
         add(&HttpRoute::RESOURCE, key, &route.routes.created, &cost);
@@ -210,6 +217,7 @@ fn charges<'a>(objects: &'a LocalObjects, own: &Targets<'_>, all: &Targets<'_>) 
                 &route.routes,
                 [&route.gateways, &route.service_entries],
                 &route.hostnames,
+                cost::routes::rules(&route.routes),
             )
         };
         add(&GrpcRoute::RESOURCE, key, &route.routes.created, &cost);
