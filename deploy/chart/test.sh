@@ -126,6 +126,22 @@ refuse --set login.apiGroup=example.com
     problem "the roles of an installation of release 0.4 change their API group"
 clean_up_job() { "$bin/helm" template isthmus "$here" --values "$here/ci/agent-values.yaml" "$@" | grep 'name: isthmus-clean-up-'; }
 [ "$(clean_up_job)" != "$(clean_up_job --set image.tag=next)" ] || problem "a new image changes the immutable pod of a Job"
+# A copy of the chart, as dist.sh changes it.
+cp -R "$here" published
+printf 'annotations: {isthmus.dev/published-image: isthmus}\n' >>published/Chart.yaml
+# captures_with TAG CHART [FLAG...]
+captures_with() {
+    tag=$1
+    shift
+    "$bin/helm" template isthmus "$@" --values "$here/ci/agent-values.yaml" --set sidecars.enabled=true |
+        grep -q "capture_image = \".*:$tag\"" || problem "with $*, the init container lacks the image with the tag $tag"
+}
+captures_with '[0-9.]*-capture' published
+captures_with '[0-9.]*' "$here"
+captures_with '[0-9.]*' published --set image.repository=registry.example/isthmus
+captures_with '[0-9.]*' published --set-string compatibilityVersion=0.4
+captures_with next published --set image.tag=next
+captures_with own "$here" --set sidecars.captureImage=nft:own
 refuse --set globalDns.enabled=true
 for wrong in zone=example.com acmeZone=acme.global.example.com nameServer=ns3.example.com 'namespaces={edge,*}'; do
     refuse --values "$here/ci/global-dns-values.yaml" --set "globalDns.$wrong"

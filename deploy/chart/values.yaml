@@ -438,6 +438,9 @@ sidecars:
   # What redirects the connections of a pod to its sidecar. pod: an init container of the pod, which needs NET_ADMIN. node: a
   # DaemonSet in nodeNamespace, so that pods comply with the restricted pod security standard.
   capture: pod
+  # The image of that init container, which needs only nft. `make images` builds a small one, isthmus:VERSION-capture. Default: the
+  # published small image in a new installation that does not set image.repository, image.tag or image.digest, and otherwise `image`.
+  captureImage: ""
   # Whether the labels istio-injection=enabled and sidecar.istio.io/inject, and Istio's annotations of pods, mean the same
   # as those of Isthmus; with Istio's semantics also istio.io/rev. Remove Istio's own injection first.
   istio: false

@@ -1,5 +1,6 @@
 #!/bin/sh
-# Builds the container images and prints their names.
+# Builds the container images and prints their names. isthmus:TAG has all binaries. isthmus:TAG-capture has only nft, for the init
+# container of pods with a sidecar.
 #
 #   deploy/images/build.sh [--profile dev|release] [--from DIR] [--base IMAGE] [--tag TAG] [--platform linux/ARCH]
 #                          [--sample] [--sample-base IMAGE] [--envoy PATH]
@@ -86,5 +87,6 @@ build() {
     printf '%s\n' "$name"
 }
 build "$stage/isthmus" prebuilt.Dockerfile "$base" "isthmus:$tag"
+build "$stage/capture" prebuilt.Dockerfile scratch "isthmus:$tag-capture"
 [ -z "$envoy" ] || build "$stage/proxy" prebuilt.Dockerfile scratch "isthmus-envoy:$tag"
 [ "$sample" = false ] || build "$stage/sample" sample.Dockerfile "$sample_base" "isthmus-sample:$tag"

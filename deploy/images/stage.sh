@@ -46,6 +46,7 @@ if [ -n "$architecture" ]; then
 fi
 # shellcheck disable=SC2086 # names
 (cd "$from" && SYSROOT=$sysroot "$here/rootfs.sh" "$stage/isthmus/rootfs" $programs "$nft")
+SYSROOT=$sysroot "$here/rootfs.sh" "$stage/capture/rootfs" "$nft"
 rm -rf "$stage/debian"
 
 if [ -n "$envoy" ]; then

@@ -16,6 +16,7 @@ dns:
 sidecars:
   enabled: true
   image: isthmus-envoy:kind
+  captureImage: isthmus:kind-capture
   # Also for ingress gateways. A node with two cores has no room for many of them with their default.
   resources: {requests: {cpu: 10m}}
 ingress:

@@ -7,7 +7,7 @@
 #   --image      where publish.sh will push the image; it becomes the default of the CLI and the chart
 #   --manual     the address of the site; hints and alerts then link to its pages
 #
-# On macOS, the only file is the archive of the CLI. On Linux, the others are isthmus-node, the image as an archive for `docker load`, the
+# On macOS, the only file is the archive of the CLI. On Linux, the others are isthmus-node, the images as an archive for `docker load`, the
 # chart, and an SBOM (SPDX) of the crates in Cargo.lock. The files of other platforms stay.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
@@ -45,14 +45,16 @@ mkdir -p dist "$target"
 rm -rf "$ISTHMUS_CHART"
 cp -R deploy/chart "$ISTHMUS_CHART"
 sed "s|^  repository: isthmus\$|  repository: $repository|; s|^manualUrl: .*|manualUrl: \"$manual\"|" deploy/chart/values.yaml >"$ISTHMUS_CHART/values.yaml"
+[ "$repository" = isthmus ] || printf 'annotations:\n  isthmus.dev/published-image: "%s"\n' "$repository" >>"$ISTHMUS_CHART/Chart.yaml"
 
 if [ "$system" = linux ]; then
     engine=$(deploy/setup/engine.sh)
     export "$engine"
     binaries=$(deploy/setup/cross.sh "$architecture" release isthmus isthmus-agent isthmus-gateway isthmus-node isthmus-server)
-    image=$(deploy/images/build.sh --platform "linux/$architecture" --from "$binaries" --tag "$version-$architecture")
+    images=$(deploy/images/build.sh --platform "linux/$architecture" --from "$binaries" --tag "$version-$architecture")
     # With --output, only its owner could read the file.
-    docker save "$image" >"dist/isthmus-image-$suffix.tar"
+    # shellcheck disable=SC2086 # names
+    docker save $images >"dist/isthmus-image-$suffix.tar"
     gzip --force "dist/isthmus-image-$suffix.tar"
     tar -czf "dist/isthmus-node-$suffix.tar.gz" LICENSE -C "$binaries" isthmus-node
 

@@ -3,8 +3,9 @@
 #
 #   deploy/release/publish.sh REPOSITORY [COSIGN-FLAG...]
 #
-# For the REPOSITORY HOST/OWNER/isthmus, the image for both architectures is HOST/OWNER/isthmus:VERSION, and the chart is
-# oci://HOST/OWNER/charts/isthmus. Log in with `docker login` first. Without --key, cosign signs with the identity of the workflow.
+# For the REPOSITORY HOST/OWNER/isthmus, the images for both architectures are HOST/OWNER/isthmus:VERSION and :VERSION-capture, and the
+# chart is oci://HOST/OWNER/charts/isthmus. Log in with `docker login` first.
+# Without --key, cosign signs with the identity of the workflow.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)
@@ -32,20 +33,29 @@ case $repository in localhost:* | 127.0.0.1:*) plain=true ;; *) plain=false ;; e
 
 for architecture in amd64 arm64; do
     docker load --quiet --input "isthmus-image-$version-linux-$architecture.tar.gz" >&2
-    docker tag "isthmus:$version-$architecture" "$repository:$version-$architecture"
-    docker push --quiet "$repository:$version-$architecture" >&2
 done
-docker manifest create --amend --insecure="$plain" "$repository:$version" "$repository:$version-amd64" "$repository:$version-arm64" >&2
-pushed=$(docker manifest push --purge --insecure="$plain" "$repository:$version")
-image=$repository@$(printf '%s\n' "$pushed" | tail -n1)
+
+# push_image SUFFIX: pushes the image VERSION$SUFFIX for both architectures, and sets `image` to its name with the digest.
+push_image() {
+    for architecture in amd64 arm64; do
+        docker tag "isthmus:$version-$architecture$1" "$repository:$version-$architecture$1"
+        docker push --quiet "$repository:$version-$architecture$1" >&2
+    done
+    docker manifest create --amend --insecure="$plain" "$repository:$version$1" "$repository:$version-amd64$1" "$repository:$version-arm64$1" >&2
+    pushed=$(docker manifest push --purge --insecure="$plain" "$repository:$version$1")
+    image=$repository@$(printf '%s\n' "$pushed" | tail -n1)
+}
+push_image -capture
+capture=$image
+push_image ''
 
 pushed=$(helm push --plain-http="$plain" "isthmus-$version.tgz" "oci://$charts" 2>&1) || fail "could not push the chart: $pushed"
 chart=$charts/isthmus@$(printf '%s\n' "$pushed" | sed -n 's/^Digest: //p')
 
 # A tag could move between the push and the signature.
-cosign sign --yes --recursive "$@" "$image"
+cosign sign --yes --recursive "$@" "$image" "$capture"
 cosign sign --yes "$@" "$chart"
 sha256sum isthmus* >SHA256SUMS
 cosign sign-blob --yes --bundle SHA256SUMS.sigstore.json "$@" SHA256SUMS >&2
 
-printf '%s\n' "$image" "$chart"
+printf '%s\n' "$image" "$capture" "$chart"

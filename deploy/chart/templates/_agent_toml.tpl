@@ -81,7 +81,7 @@ gateway_accounts = ["{{ .Release.Namespace }}/isthmus-gateway"]
 [sidecars]
 proxy_image = {{ .Values.sidecars.image | toJson }}
 {{- if eq .Values.sidecars.capture "pod" }}
-capture_image = {{ include "isthmus.image" . | toJson }}
+capture_image = {{ include "isthmus.captureImage" . | toJson }}
 {{- end }}
 {{- with .Values.image.pullSecrets }}
 pull_secrets = {{ toJson . }}

@@ -2,6 +2,19 @@
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ with .Values.image.digest }}@{{ . }}{{ end }}
 {{- end }}
 
+{{- /* The small image is the default only where it is known to exist: beside the published image of this release. */}}
+{{- define "isthmus.captureImage" -}}
+{{- $image := .Values.image }}
+{{- $isPublished := eq $image.repository (index .Chart.Annotations "isthmus.dev/published-image" | default "") }}
+{{- if .Values.sidecars.captureImage }}
+{{- .Values.sidecars.captureImage }}
+{{- else if and $isPublished (not $image.tag) (not $image.digest) (include "isthmus.hasDefaultAfter04" (list . "agent" "-capture\"")) }}
+{{- $image.repository }}:{{ .Chart.AppVersion }}-capture
+{{- else }}
+{{- include "isthmus.image" . }}
+{{- end }}
+{{- end }}
+
 {{- /* Labels of all objects. */}}
 {{- define "isthmus.labels" -}}
 {{- /* Flux appends the commit to the version, which would restart all pods with each commit. */ -}}

@@ -73,7 +73,7 @@ def unpack(name: str, architecture: str, directory: Path) -> Path:
 
 def test_image_chart_and_checksums_are_signed(published: Path) -> None:
     with_key = ("--key", f"{published}/cosign.pub", "--insecure-ignore-tlog")
-    for reference in (f"{IMAGE}:{VERSION}", f"{IMAGE}:{VERSION}-arm64", f"{CHART}:{VERSION}"):
+    for reference in (f"{IMAGE}:{VERSION}", f"{IMAGE}:{VERSION}-arm64", f"{IMAGE}:{VERSION}-capture", f"{CHART}:{VERSION}"):
         run("cosign", "verify", *with_key, reference)
 
     run("cosign", "verify-blob", *with_key, "--bundle", DIST / "SHA256SUMS.sigstore.json", DIST / "SHA256SUMS")
@@ -102,10 +102,11 @@ def test_binaries_need_only_glibc_2_28(published: Path, name: str, architecture:
 
 
 def test_chart_names_the_image_and_links_to_the_manual(published: Path) -> None:
-    values = ("--values", DEPLOY / "chart/ci/agent-values.yaml", "--set=alerts.enabled=true,dashboards.enabled=true")
+    values = ("--values", DEPLOY / "chart/ci/agent-values.yaml", "--set=alerts.enabled=true,dashboards.enabled=true,sidecars.enabled=true")
     manifests = run("helm", "template", "isthmus", f"oci://{CHART}", "--version", VERSION, "--plain-http", *values).stdout
 
     assert f"{IMAGE}:{VERSION}" in manifests
+    assert f'capture_image = "{IMAGE}:{VERSION}-capture"' in manifests
     assert f"runbook_url: {MANUAL}/runbooks/burn-rate/" in manifests
     assert f"See {MANUAL}/runbooks/cluster-stale/." in manifests
 
