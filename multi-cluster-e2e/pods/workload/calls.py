@@ -258,6 +258,19 @@ def statuses(host: str, path: str, count: int) -> dict[int, int]:
     return seen
 
 
+def latencies(host: str, count: int) -> list[float]:
+    """Sends requests on one connection, one at a time. Returns their times in microseconds, without that of the first request."""
+    connection, times = HTTPConnection(host, HTTP, timeout=20), []
+    for _ in range(count + 1):
+        start = time.perf_counter()
+        connection.request("GET", "/status/200")
+        response = connection.getresponse()
+        response.read()
+        assert response.status == 200, response.status
+        times.append((time.perf_counter() - start) * 1e6)
+    return times[1:]
+
+
 def text(host: str, port: int, path: str) -> str:
     return request(host, path, port=port).read().decode()
 
