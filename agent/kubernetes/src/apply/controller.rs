@@ -62,6 +62,8 @@ pub struct Controller {
     capabilities: Capabilities,
     /// Whether there are changes since the last reconcile.
     stale: bool,
+    /// Whether a labeled Service is among them. Its failover does not wait for `duty_cycle`.
+    is_urgent: bool,
     duty_cycle: DutyCycle,
     /// When the first of the changes that are not written yet arrived.
     unsettled_since: Option<Instant>,
@@ -106,6 +108,7 @@ impl Controller {
             status: watch::Sender::default(),
             capabilities: Capabilities::default(),
             stale: false,
+            is_urgent: false,
             duty_cycle: DutyCycle::new(Instant::now()),
             unsettled_since: None,
         }
@@ -174,7 +177,7 @@ impl Controller {
                 self.finish_write(write);
             }
 
-            if self.next_reconcile().is_some_and(|at| at <= Instant::now()) {
+            if self.is_urgent || self.next_reconcile().is_some_and(|at| at <= Instant::now()) {
                 self.reconcile();
             }
         }
@@ -204,6 +207,7 @@ impl Controller {
             self.capabilities = observed.capabilities.clone();
             self.queue.capabilities_changed();
         }
+        self.is_urgent |= observed.labeled != self.cache.current().labeled;
         self.cache.observe(observed, Instant::now());
         self.stale = true;
     }
@@ -249,6 +253,7 @@ impl Controller {
 
         self.queue.replace(actions, observed, start);
         self.stale = false;
+        self.is_urgent = false;
         self.duty_cycle.record(start, Instant::now());
         self.metrics.reconciled(compared, start.elapsed());
     }
