@@ -181,7 +181,7 @@ impl Member {
         call.connection.source = None;
         let own = &federation.trust.trust_domain;
         if rules.favors(own, waypoint, Some(client))
-            && rules.decide(own, call, true).verdict != Verdict::Allowed
+            && rules.decide(own, call).verdict != Verdict::Allowed
         {
             return Err(format!(
                 "the policies treat {client} worse than the waypoint that has routed its requests"
@@ -197,7 +197,7 @@ impl Member {
             && self.waypoint.as_ref().is_some_and(|waypoint| {
                 waypoint
                     .rules
-                    .decide(&federation.trust.trust_domain, inbound.call(), true)
+                    .decide(&federation.trust.trust_domain, inbound.call())
                     .verdict
                     == Verdict::Denied
             })

@@ -74,7 +74,6 @@ impl PolicyStage for AtHop<'_> {
                 sent: Sent::Tcp,
                 ..call
             },
-            true,
         );
 
         if decision.verdict == Verdict::Denied && policy.has_http_rules && hop == Hop::Direct {

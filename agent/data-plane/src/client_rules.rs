@@ -1,5 +1,6 @@
 //! Which clients may call a service, by their identity.
 
+mod effect;
 mod glob;
 
 use std::fmt;
@@ -7,6 +8,7 @@ use std::fmt;
 use federation_model::{SpiffeId, TrustDomain};
 use serde::{Deserialize, Serialize};
 
+pub use self::effect::MatchEffect;
 pub use self::glob::Glob;
 
 /// What policies call the local trust domain.
@@ -52,72 +54,73 @@ pub struct ClientRules {
 
 impl ClientIdentity {
     /// Whether it includes a client. `own` is the trust domain of the called cluster.
-    ///
-    /// A wildcard in the trust domain of a client only includes the local one if `grants`, and all
-    /// of them otherwise. Without that, a CA of another cluster could decide who gets access.
-    ///
-    /// An east-west gateway connects for clients without a sidecar. Those of the local cluster have
-    /// no identity. Those of another one can be any of its workloads, so its gateway is included
-    /// unless that `grants` access.
-    pub fn includes(&self, client: &SpiffeId, own: &TrustDomain, grants: bool) -> bool {
-        if client.is_gateway() && client.trust_domain() == own {
+    pub fn includes(&self, client: &SpiffeId, own: &TrustDomain, effect: MatchEffect) -> bool {
+        let domain = client.trust_domain();
+        let path = client.path();
+
+        // The local east-west gateway connects for pods without a proxy, which have no identity.
+        if client.is_gateway() && domain == own {
             return false;
         }
 
-        if client.is_gateway() && !grants {
+        // The gateway of another cluster can connect for any workload of that cluster. So it is
+        // restricted if one of these workloads can be.
+        if client.is_gateway() && effect == MatchEffect::Restricts {
             return self
                 .trust_domain(own)
-                .is_none_or(|domain| domain == client.trust_domain().as_str());
+                .is_none_or(|named| named == domain.as_str());
         }
 
-        let domain = client.trust_domain();
-        let path = client.path();
-        let is_reached = || !grants || domain == own;
+        // A value without a trust domain grants access only in the local one. Otherwise the CA of
+        // another cluster could decide which clients get access.
+        let is_domain_implied = effect == MatchEffect::Restricts || domain == own;
 
         match self {
             Self::Principal(glob) => {
                 let (glob, names_domain) = glob.with_domain(own);
-                glob.matches(&format!("{domain}{path}")) && (names_domain || is_reached())
+                glob.matches(&format!("{domain}{path}")) && (names_domain || is_domain_implied)
             }
             Self::Namespace(namespace) => {
-                client
-                    .namespace()
-                    .is_some_and(|name| namespace.matches(name))
-                    && is_reached()
+                is_domain_implied && client.namespace().is_some_and(|it| namespace.matches(it))
             }
             Self::Account { namespace, name } => {
-                path.strip_prefix("/ns/")
-                    .and_then(|path| path.split_once("/sa/"))
-                    == Some((namespace.as_str(), name.as_str()))
-                    && is_reached()
+                let account = path
+                    .strip_prefix("/ns/")
+                    .and_then(|it| it.split_once("/sa/"));
+                is_domain_implied && account == Some((namespace.as_str(), name.as_str()))
             }
         }
     }
 
-    /// The same clients for another cluster, if a document of the trust domain `origin` names them.
-    /// `None`: there is none, or they cannot be named there, so that they get no access.
-    pub fn seen_from(&self, origin: &TrustDomain, grants: bool) -> Option<Self> {
-        let prefix = |text: String| Some(Self::Principal(Glob::Prefix(text)));
-
-        match self {
-            Self::Principal(glob) => match glob.with_domain(origin) {
-                (glob, true) => Some(Self::Principal(glob)),
-                _ if !grants => Some(self.clone()),
-                (Glob::Any, _) => prefix(format!("{origin}/")),
-                (Glob::Prefix(text), _) if origin.as_str().starts_with(&text) => {
-                    prefix(format!("{origin}/"))
-                }
-                _ => None,
-            },
-            _ if !grants => Some(self.clone()),
-            Self::Namespace(Glob::Exact(name)) => prefix(format!("{origin}/ns/{name}/")),
-            Self::Namespace(Glob::Prefix(name)) => prefix(format!("{origin}/ns/{name}")),
-            Self::Namespace(Glob::Any) => prefix(format!("{origin}/ns/")),
-            Self::Namespace(Glob::Suffix(_)) => None,
-            Self::Account { namespace, name } => Some(Self::Principal(Glob::Exact(format!(
-                "{origin}/ns/{namespace}/sa/{name}"
-            )))),
+    /// The same clients for another cluster, if a policy of the trust domain `origin` names them.
+    ///
+    /// A value that grants access and has no trust domain means the clients of `origin`, so the
+    /// result names that domain. `None` if a principal cannot express that: the value then grants
+    /// nothing. A value that restricts already covers all trust domains.
+    pub fn seen_from(&self, origin: &TrustDomain, effect: MatchEffect) -> Option<Self> {
+        if let Self::Principal(glob) = self
+            && let (glob, true) = glob.with_domain(origin)
+        {
+            return Some(Self::Principal(glob));
         }
+        if effect == MatchEffect::Restricts {
+            return Some(self.clone());
+        }
+
+        let principal = match self {
+            Self::Principal(Glob::Any) => Glob::Prefix(format!("{origin}/")),
+            Self::Principal(Glob::Prefix(text)) if origin.as_str().starts_with(text) => {
+                Glob::Prefix(format!("{origin}/"))
+            }
+            Self::Namespace(Glob::Exact(name)) => Glob::Prefix(format!("{origin}/ns/{name}/")),
+            Self::Namespace(Glob::Prefix(name)) => Glob::Prefix(format!("{origin}/ns/{name}")),
+            Self::Namespace(Glob::Any) => Glob::Prefix(format!("{origin}/ns/")),
+            Self::Account { namespace, name } => {
+                Glob::Exact(format!("{origin}/ns/{namespace}/sa/{name}"))
+            }
+            Self::Principal(_) | Self::Namespace(Glob::Suffix(_)) => return None,
+        };
+        Some(Self::Principal(principal))
     }
 
     /// The trust domain that it names. `None` for a wildcard, a namespace or a service account.
@@ -167,23 +170,30 @@ impl ClientRules {
 
     /// `None` if the client may call the service. The text is empty if the policies are unknown.
     pub fn denying_policies(&self, client: &SpiffeId, own: &TrustDomain) -> Option<&str> {
-        let matches = |rule: &ClientRule, grants: bool| {
-            rule.iter().all(|condition| {
-                let includes = |identity: &ClientIdentity| {
-                    identity.includes(client, own, grants != condition.is_negated)
-                };
-                condition.clients.iter().any(includes) != condition.is_negated
-            })
-        };
-
-        if let Some(index) = self.deny.iter().position(|rule| matches(rule, false)) {
+        let denial = self
+            .deny
+            .iter()
+            .position(|rule| matches(rule, client, own, MatchEffect::Restricts));
+        if let Some(index) = denial {
             return Some(self.deny_policies.get(index).map_or("", String::as_str));
         }
 
-        let excludes = |rules: &Vec<ClientRule>| !rules.iter().any(|rule| matches(rule, true));
-        let index = self.allow.iter().position(excludes)?;
+        let index = self.allow.iter().position(|rules| {
+            !rules
+                .iter()
+                .any(|rule| matches(rule, client, own, MatchEffect::Grants))
+        })?;
         Some(self.allow_policies.get(index).map_or("", String::as_str))
     }
+}
+
+/// Whether all conditions of a rule with this `effect` are true.
+fn matches(rule: &ClientRule, client: &SpiffeId, own: &TrustDomain, effect: MatchEffect) -> bool {
+    rule.iter().all(|condition| {
+        let effect = effect.of_values(condition.is_negated);
+        let mut listed = condition.clients.iter();
+        listed.any(|it| it.includes(client, own, effect)) != condition.is_negated
+    })
 }
 
 impl fmt::Display for ClientIdentity {

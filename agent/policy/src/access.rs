@@ -2,7 +2,10 @@
 //!
 //! A request is denied if an authorizer denies it, or if a policy of [`PolicyAction::Deny`] matches
 //! it. Otherwise it is allowed if the workload has no policies of [`PolicyAction::Allow`], or if
-//! one of them matches.
+//! one of them matches. A doubt never gives access: see [`MatchEffect`].
+//!
+//! Reading order: this file → `policies` (which policies apply to a workload) → `effective` and
+//! `attachment` (their rules, in stages) → `evaluate` (one rule) → `decide` (all stages).
 
 mod aliases;
 mod attachment;
@@ -18,6 +21,7 @@ mod path;
 mod policies;
 mod policy_set;
 mod tokens;
+mod truth;
 
 use std::net::IpAddr;
 use std::num::NonZeroU16;
@@ -28,12 +32,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::Text;
 
-pub use agent_data_plane::client_rules::{ClientIdentity, Glob};
+pub use agent_data_plane::client_rules::{ClientIdentity, Glob, MatchEffect};
 pub use aliases::TrustDomainAliases;
 pub use attachment::{Attachment, NamespaceTargets, PortMap, RoutedPort, TargetService};
 pub use authorizer::{Authorizer, AuthorizerBody, AuthorizerProtocol, HttpAuthorizer};
 pub use checks::{ConnectionChecks, ExportScopes, PolicyStage};
-pub use decide::{Call, Connection, Decision, Sent, Verdict};
+pub use decide::{Call, Connection, Decision, EnforcementPoint, Sent, Verdict};
 pub use effective::{Authorization, EffectivePolicies, NamedRule, RuleSet};
 pub use glob::glob_regex;
 pub use http_settings::{HttpSettings, PathNormalization};
@@ -45,6 +49,7 @@ pub use policies::{
 };
 pub use policy_set::{PolicyKey, PolicySet, SelectedPolicies};
 pub use tokens::{ClaimHeader, RequestAuthentication, TokenHeader, TokenIssuer, TokenKeys};
+pub use truth::Truth;
 
 /// A policy for some workloads.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,6 +80,16 @@ pub enum PolicyAction {
     /// They are logged.
     #[serde(rename = "Log")]
     Audit,
+}
+
+impl PolicyAction {
+    /// What a match of a rule with this action means for the client.
+    pub fn effect(&self) -> MatchEffect {
+        match self {
+            Self::Allow => MatchEffect::Grants,
+            Self::Deny | Self::Custom(_) | Self::Audit => MatchEffect::Restricts,
+        }
+    }
 }
 
 /// A part of a policy. All of its fields must match.

@@ -8,7 +8,7 @@ use federation_model::Namespace;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{ByNamespace, Destination, Keepalive, PolicyTarget, RootNamespaces, Selection};
+use crate::{ByNamespace, Destination, Keepalive, PolicyTarget, RootNamespaces, Selection, Truth};
 
 /// What `proxyVersion` is compared with: the release of Istio that has the same Envoy.
 pub const ISTIO_VERSION: &str = "1.32.0";
@@ -215,7 +215,7 @@ impl EnvoyFilters {
         });
 
         let mut selected: Vec<_> = all
-            .filter(|(.., filter)| filter.selection.includes(workload) == Some(true))
+            .filter(|(.., filter)| filter.selection.includes(workload) == Truth::True)
             .collect();
 
         selected.sort_by_key(|(namespace, _, filter)| {

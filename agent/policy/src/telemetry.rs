@@ -18,7 +18,7 @@ pub use self::merge::{AccessLog, Signals, Tracing};
 pub use self::providers::{
     Collector, CollectorProtocol, DefaultProviders, LogFormat, PROMETHEUS, Provider, Providers,
 };
-use crate::{ByNamespace, PolicyTarget, RootNamespaces, Selection, Share};
+use crate::{ByNamespace, PolicyTarget, RootNamespaces, Selection, Share, Truth};
 
 /// A `Telemetry` resource.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -171,7 +171,7 @@ impl Telemetries {
         mode: Mode,
     ) -> Signals {
         let selects = |resource: &Telemetry| {
-            !resource.has_no_selector() && resource.selection.includes(workload) == Some(true)
+            !resource.has_no_selector() && resource.selection.includes(workload) == Truth::True
         };
 
         let levels = [

@@ -352,7 +352,7 @@ fn shared(
 
 fn raw_spec(document: &Document<'_>) -> Result<Arc<str>, Finding> {
     let spec: Option<Value> = document.spec()?;
-    Ok(shared_text(spec.unwrap_or_else(|| Value::Object(Map::new()))).into())
+    Ok(shared_text(&spec.unwrap_or_else(|| Value::Object(Map::new()))).into())
 }
 
 #[cfg(test)]

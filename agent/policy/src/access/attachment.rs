@@ -4,6 +4,7 @@
 //! the pod enforces both, so that no client avoids them. They stay two stages: a client needs an
 //! `ALLOW` rule of each.
 
+mod favors;
 mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +15,7 @@ use federation_model::Namespace;
 
 use super::{
     ByNamespace, PolicyKey, PolicyTarget, SecurityPolicies, SelectedPolicies, Selection, Selective,
-    USE_WAYPOINT,
+    Truth, USE_WAYPOINT,
 };
 use crate::matches_labels;
 
@@ -197,7 +198,7 @@ impl<'a> Placement<'a> {
 
         let named: Vec<&PortMap> = named.map(|(_, service)| &service.ports).collect();
         let ports: PortMap = named.iter().copied().flatten().copied().collect();
-        let is_whole = selection.includes(self.workload) == Some(true);
+        let is_whole = selection.includes(self.workload) == Truth::True;
 
         let is_second_stage = self.waypoint().is_some()
             || matches!(

@@ -8,7 +8,7 @@ use federation_model::{SpiffeId, TrustDomain};
 use super::evaluate::Evaluator;
 use super::{
     AMBIGUOUS_PATH, Attribute, Authorization, AuthorizationPolicy, AuthorizationRule, Condition,
-    EffectivePolicies, PolicyAction, RuleSet,
+    EffectivePolicies, MatchEffect, PolicyAction, RuleSet, Truth,
 };
 use crate::{Pattern, Request, SecurityBehavior, Text};
 
@@ -47,6 +47,15 @@ pub enum Sent<'a> {
     Any,
     /// Something else than HTTP.
     Tcp,
+}
+
+/// Where a proxy enforces policies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum EnforcementPoint {
+    /// Before a pod or a machine. Clients of other clusters arrive through an east-west gateway.
+    Workload,
+    /// Its clients use no east-west gateway.
+    IngressGateway,
 }
 
 /// Whether a request or connection is allowed, the strictest answer first.
@@ -105,7 +114,20 @@ impl EffectivePolicies {
             Sent::Tcp => &self.tcp,
         };
 
-        stages.decide_with(own, call, !self.is_ingress, self.settings.behavior)
+        stages.decide_with(&Evaluator {
+            own,
+            point: self.enforcement_point(),
+            behavior: self.settings.behavior,
+            call,
+        })
+    }
+
+    pub fn enforcement_point(&self) -> EnforcementPoint {
+        if self.is_ingress {
+            EnforcementPoint::IngressGateway
+        } else {
+            EnforcementPoint::Workload
+        }
     }
 }
 
@@ -134,77 +156,55 @@ impl Authorization {
         })
     }
 
-    /// Evaluates the stages. `is_sidecar` is false for an ingress gateway, whose clients use no
-    /// east-west gateway.
-    pub fn decide(&self, own: &TrustDomain, call: Call<'_>, is_sidecar: bool) -> Decision {
-        self.decide_with(own, call, is_sidecar, SecurityBehavior::default())
+    /// Evaluates the stages for a connection to a workload. The semantics of the cluster matter
+    /// only for HTTP requests.
+    pub fn decide(&self, own: &TrustDomain, call: Call<'_>) -> Decision {
+        self.decide_with(&Evaluator {
+            own,
+            point: EnforcementPoint::Workload,
+            behavior: SecurityBehavior::default(),
+            call,
+        })
     }
 
-    /// The `semantics` matter only for HTTP requests.
-    fn decide_with(
-        &self,
-        own: &TrustDomain,
-        call: Call<'_>,
-        is_sidecar: bool,
-        behavior: SecurityBehavior,
-    ) -> Decision {
-        let Self {
-            custom,
-            deny,
-            allow,
-            ..
-        } = self;
+    /// Each stage can only restrict the result of the others, so the strictest answer counts.
+    fn decide_with(&self, evaluator: &Evaluator<'_>) -> Decision {
+        let mut stages = Vec::new();
+        stages.extend(best_match(&self.deny, MatchEffect::Restricts, evaluator));
 
-        // The first rule that certainly matches, or else the first that can.
-        let best_match = |rules: &RuleSet, grants| {
-            let evaluator = Evaluator {
-                own,
-                grants,
-                is_sidecar,
-                behavior,
-                call,
-            };
+        // The answer of the external authorizer is not known here.
+        if let Some(found) = best_match(&self.custom, MatchEffect::Restricts, evaluator) {
+            stages.push(decision(Verdict::Depends, &found.reason));
+        }
 
-            let results = rules
-                .enforced
-                .iter()
-                .flatten()
-                .map(|named| (evaluator.rule(&named.rule), named));
+        // Without `ALLOW` policies, a stage allows all clients. With them, one rule must match.
+        for rules in self.allow.iter().filter(|rules| rules.enforced.is_some()) {
+            let found = best_match(rules, MatchEffect::Grants, evaluator);
+            stages.push(found.unwrap_or_else(|| decision(Verdict::Denied, "no policy allows it")));
+        }
 
-            let possible = results.filter(|(matches, _)| *matches != Some(false));
-            let (matches, named) = possible.min_by_key(|(matches, _)| matches.is_none())?;
-
-            let certain = if grants {
-                Verdict::Allowed
-            } else {
-                Verdict::Denied
-            };
-
-            Some(decision(
-                matches.map_or(Verdict::Depends, |_| certain),
-                &named.description,
-            ))
-        };
-
-        let custom = best_match(custom, false).map(|found| Decision {
-            verdict: Verdict::Depends,
-            ..found
-        });
-
-        let allow = allow.iter().filter(|rules| rules.enforced.is_some());
-        let allow = allow.map(|rules| {
-            best_match(rules, true)
-                .unwrap_or_else(|| decision(Verdict::Denied, "no policy allows it"))
-        });
-        let stages = best_match(deny, false)
-            .into_iter()
-            .chain(custom)
-            .chain(allow);
-
-        stages
-            .min_by_key(|stage| stage.verdict)
-            .unwrap_or_else(|| decision(Verdict::Allowed, "no policy denies it"))
+        let strictest = stages.into_iter().min_by_key(|stage| stage.verdict);
+        strictest.unwrap_or_else(|| decision(Verdict::Allowed, "no policy denies it"))
     }
+}
+
+/// The decision of the first rule that certainly matches, or else of the first that can match.
+fn best_match(rules: &RuleSet, effect: MatchEffect, evaluator: &Evaluator<'_>) -> Option<Decision> {
+    let verdict = match effect {
+        MatchEffect::Grants => Verdict::Allowed,
+        MatchEffect::Restricts => Verdict::Denied,
+    };
+
+    let mut possible = None;
+    for named in rules.enforced.iter().flatten() {
+        match evaluator.rule(&named.rule, effect) {
+            Truth::True => return Some(decision(verdict, &named.description)),
+            Truth::Unknown => possible = possible.or(Some(named)),
+            Truth::False => {}
+        }
+    }
+
+    possible.map(|named| decision(Verdict::Depends, &named.description))
 }
 
 impl Attribute {
@@ -260,228 +260,4 @@ fn is_ambiguous(path: &str) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-    use std::time::Duration;
-
-    use agent_data_plane::ServicePortId;
-
-    use super::*;
-    use crate::Semantics;
-    use crate::{
-        Authorizer, AuthorizerProtocol, ClientIdentity, Glob, HttpSettings, PolicyTarget,
-        SecurityPolicies, Selection,
-    };
-
-    fn policies(all: Vec<(PolicyAction, Vec<Attribute>)>) -> SecurityPolicies {
-        let policy = |(index, (action, conditions)): (usize, (PolicyAction, Vec<Attribute>))| {
-            let when = conditions.into_iter().map(|attribute| Condition {
-                attribute,
-                is_negated: false,
-            });
-            let rule = AuthorizationRule {
-                when: when.collect(),
-                ..AuthorizationRule::default()
-            };
-            let selection = Selection::Pods([].into());
-
-            let policy = AuthorizationPolicy {
-                selection,
-                action,
-                is_dry_run: false,
-                shared: None,
-                rules: vec![rule],
-            };
-            (format!("p{index}").into(), Arc::new(policy))
-        };
-
-        let of_shop = all.into_iter().enumerate().map(policy).collect();
-        let service = ServicePortId {
-            service: "opa/opa".parse().unwrap(),
-            port: NonZeroU16::MIN,
-        };
-        let opa = Authorizer::new(service, AuthorizerProtocol::Grpc, Duration::ZERO);
-        let authorizers = Arc::new([("opa".to_owned(), opa)].into());
-
-        SecurityPolicies {
-            rules: [("shop".into(), of_shop)].into(),
-            authorizers,
-            ..SecurityPolicies::default()
-        }
-    }
-
-    #[test]
-    fn semantics_decide_about_hosts_paths_and_tokens_before_an_authorizer() {
-        let glob = |text: &str| vec![Glob::try_from(text.to_owned()).unwrap()];
-        let request = Request {
-            authority: "shop.example:8080".to_owned(),
-            path: "/a/../b".to_owned(),
-            ..Request::default()
-        };
-
-        let with = |semantics, action, attribute| {
-            let http = HttpSettings::new(semantics, None);
-            SecurityPolicies {
-                http,
-                ..policies(vec![(action, vec![attribute])])
-            }
-            .effective(&"shop".parse().unwrap(), PolicyTarget::Pod(None))
-        };
-
-        let allowed = Verdict::Allowed;
-        let denied = Verdict::Denied;
-
-        for (action, attribute, expected) in [
-            (
-                PolicyAction::Allow,
-                Attribute::Host(glob("shop.example")),
-                [allowed, denied],
-            ),
-            (
-                PolicyAction::Allow,
-                Attribute::Host(glob("shop.example:*")),
-                [allowed, allowed],
-            ),
-            (
-                PolicyAction::Deny,
-                Attribute::Host(glob("shop.example")),
-                [denied, denied],
-            ),
-            (
-                PolicyAction::Allow,
-                Attribute::Path(vec![Text::Exact("/b".to_owned())]),
-                [denied, allowed],
-            ),
-        ] {
-            let port = NonZeroU16::MIN;
-            let sent = Sent::Request(&request);
-            let call = Call {
-                client: None,
-                port,
-                sent,
-                connection: Connection::default(),
-            };
-
-            let verdicts = [Semantics::Isthmus, Semantics::Istio].map(|semantics| {
-                let policies = with(semantics, action.clone(), attribute.clone());
-                policies.decide(&"east.lab".parse().unwrap(), call).verdict
-            });
-            assert_eq!(verdicts, expected, "{action:?} {attribute:?}");
-        }
-
-        // No token is verified yet, so the condition would be false, and the authorizer would not
-        // be asked.
-        let ask = PolicyAction::Custom("opa".to_owned());
-        let rules = with(Semantics::Istio, ask, Attribute::TokenSubject(glob("*")))
-            .http
-            .custom
-            .enforced
-            .clone();
-        assert_eq!(rules.unwrap()[0].rule, AuthorizationRule::default());
-    }
-
-    #[test]
-    fn verdict_names_the_rule_or_depends_on_what_is_unknown() {
-        let glob = |text: &str| vec![Glob::try_from(text.to_owned()).unwrap()];
-        let web = || {
-            Attribute::Identity(vec![ClientIdentity::Namespace(Glob::Exact(
-                "web".to_owned(),
-            ))])
-        };
-
-        let get = || Attribute::Method(glob("GET"));
-        let claim = Attribute::Claim(vec!["a".to_owned()], glob("b"));
-
-        let request = Request {
-            method: "GET".to_owned(),
-            path: "/".to_owned(),
-            ..Request::default()
-        };
-
-        let post = Request {
-            method: "POST".to_owned(),
-            ..request.clone()
-        };
-        let ask = PolicyAction::Custom("opa".to_owned());
-
-        for (rules, sent, expected) in [
-            (vec![], Sent::Any, (Verdict::Allowed, "no policy denies it")),
-            (
-                vec![(PolicyAction::Allow, vec![web()])],
-                Sent::Any,
-                (Verdict::Allowed, "p0, rule 1"),
-            ),
-            (
-                vec![(PolicyAction::Allow, vec![web(), get()])],
-                Sent::Any,
-                (Verdict::Depends, "p0, rule 1"),
-            ),
-            (
-                vec![(PolicyAction::Allow, vec![get()])],
-                Sent::Request(&post),
-                (Verdict::Denied, "no policy allows it"),
-            ),
-            (
-                vec![(PolicyAction::Allow, vec![get()])],
-                Sent::Tcp,
-                (Verdict::Denied, "no policy allows it"),
-            ),
-            (
-                vec![(PolicyAction::Deny, vec![get()])],
-                Sent::Tcp,
-                (Verdict::Denied, "p0, rule 1"),
-            ),
-            (
-                vec![(PolicyAction::Deny, vec![get()])],
-                Sent::Request(&request),
-                (Verdict::Denied, "p0, rule 1"),
-            ),
-            (
-                vec![
-                    (PolicyAction::Allow, vec![get()]),
-                    (PolicyAction::Allow, vec![web()]),
-                ],
-                Sent::Any,
-                (Verdict::Allowed, "p1, rule 1"),
-            ),
-            (
-                vec![(PolicyAction::Allow, vec![claim])],
-                Sent::Request(&request),
-                (Verdict::Depends, "p0, rule 1"),
-            ),
-            (
-                vec![(ask, vec![web()])],
-                Sent::Any,
-                (Verdict::Depends, "opa decides"),
-            ),
-            (
-                vec![(PolicyAction::Custom("unknown".to_owned()), vec![])],
-                Sent::Any,
-                (Verdict::Denied, ""),
-            ),
-            (
-                vec![(PolicyAction::Audit, vec![])],
-                Sent::Any,
-                (Verdict::Allowed, "no policy denies it"),
-            ),
-        ] {
-            let shop = "shop".parse().unwrap();
-            let own = "east.lab".parse().unwrap();
-            let client = "spiffe://east.lab/ns/web/sa/web".parse().unwrap();
-
-            let call = Call {
-                connection: Connection::default(),
-                client: Some(&client),
-                port: NonZeroU16::MIN,
-                sent,
-            };
-
-            let policies = policies(rules);
-            let decision = policies
-                .effective(&shop, PolicyTarget::Pod(None))
-                .decide(&own, call);
-            assert_eq!(decision.verdict, expected.0, "{policies:?} {sent:?}");
-            assert!(decision.reason.ends_with(expected.1), "{decision:?}");
-        }
-    }
-}
+mod tests;

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use super::policy_set::{Named, find};
 use super::{
-    AuthorizationPolicy, AuthorizationRule, Authorizer, Condition, HttpSettings, PolicyAction,
-    PolicySet, PolicyTarget, RateLimitPolicy, RequestAuthentication, SecurityPolicies,
-    SelectedPolicies,
+    AuthorizationPolicy, AuthorizationRule, Authorizer, HttpSettings, PolicyAction, PolicySet,
+    PolicyTarget, RateLimitPolicy, RequestAuthentication, SecurityPolicies, SelectedPolicies,
+    Truth,
 };
 use crate::SecurityBehavior;
 
@@ -162,17 +162,17 @@ impl SecurityPolicies {
         let provider = authorizer.as_ref().map(|(name, _)| name);
         let behavior = self.http.behavior;
 
-        let lower = |is_http, provider: Option<&String>| {
+        let lower = |protocol, provider: Option<&String>| {
             selected.attachment.lower([&local, &shared], |all| {
-                Authorization::new(all, is_http, provider, behavior)
+                Authorization::new(all, protocol, provider, behavior)
             })
         };
 
         EffectivePolicies {
             is_ingress: selected.is_ingress,
             settings: self.http,
-            http: Arc::new(lower(true, provider)),
-            tcp: Arc::new(lower(false, None)),
+            http: Arc::new(lower(Protocol::Http, provider)),
+            tcp: Arc::new(lower(Protocol::Tcp, None)),
             denies_tunnels: enforced().any(AuthorizationPolicy::is_about_requests)
                 || !authentications.is_empty()
                 || !rate_limits.is_empty(),
@@ -195,7 +195,7 @@ fn owned<T: Clone>(policies: Vec<Named<'_, T>>) -> Vec<(String, T)> {
 impl Authorization {
     fn new(
         policies: [&[Named<'_, AuthorizationPolicy>]; 2],
-        is_http: bool,
+        protocol: Protocol,
         authorizer: Option<&String>,
         behavior: SecurityBehavior,
     ) -> Self {
@@ -210,32 +210,15 @@ impl Authorization {
                     PolicyAction::Custom(provider) if Some(provider) == authorizer => {
                         (&mut stages.custom, format!(": {provider} decides"))
                     }
+                    // The proxy cannot ask this provider, so it denies what the provider could.
                     PolicyAction::Custom(provider) => {
                         (&mut stages.deny, format!(": {provider} cannot decide"))
                     }
                 };
 
-                // A condition that the proxy cannot evaluate never lets a client in.
-                let closed = policy.action != PolicyAction::Allow;
-                let precedes_tokens = behavior.authorizer_precedes_tokens
-                    && matches!(policy.action, PolicyAction::Custom(_));
-                let is_unknown = |Condition { attribute, .. }: &Condition| {
-                    (!is_http && attribute.is_about_requests())
-                        || (precedes_tokens && attribute.is_about_tokens())
-                };
-
                 let rules = policy.rules.iter().enumerate().filter_map(|(index, rule)| {
-                    // Istio leaves out the whole rule, and not only the entry with such a
-                    // condition.
-                    if behavior.drops_unknown_allow_rules
-                        && !closed
-                        && rule.conditions().any(is_unknown)
-                    {
-                        return None;
-                    }
-
                     Some(NamedRule {
-                        rule: rule.simplify(|condition| is_unknown(condition).then_some(closed))?,
+                        rule: for_proxy(rule, &policy.action, protocol, behavior)?,
                         id: format!("ns[{namespace}]-policy[{name}]-rule[{index}]"),
                         description: format!(
                             "AuthorizationPolicy {namespace}/{name}, rule {}{remark}",
@@ -255,4 +238,43 @@ impl Authorization {
 
         stages
     }
+}
+
+/// What a proxy reads of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Protocol {
+    Http,
+    Tcp,
+}
+
+/// The rule without the conditions that the proxy cannot evaluate in the stage for `action`. Such a
+/// condition never lets a client in. `None` if the rule then matches nothing.
+fn for_proxy(
+    rule: &AuthorizationRule,
+    action: &PolicyAction,
+    protocol: Protocol,
+    behavior: SecurityBehavior,
+) -> Option<AuthorizationRule> {
+    let lacks_requests = protocol == Protocol::Tcp;
+    let lacks_tokens =
+        behavior.authorizer_precedes_tokens && matches!(action, PolicyAction::Custom(_));
+
+    let mut has_unreadable = false;
+    let simplified = rule.simplify(|condition| {
+        let attribute = &condition.attribute;
+        if (lacks_requests && attribute.is_about_requests())
+            || (lacks_tokens && attribute.is_about_tokens())
+        {
+            has_unreadable = true;
+            Truth::fail_closed(action.effect())
+        } else {
+            Truth::Unknown
+        }
+    })?;
+
+    // Istio leaves out the whole `ALLOW` rule, and not only the entry with such a condition.
+    if has_unreadable && action.effect().grants() && behavior.drops_unknown_allow_rules {
+        return None;
+    }
+    Some(simplified)
 }

@@ -4,6 +4,7 @@
 //! slashes, accept backslashes or drop `;parameters`. A condition that denies matches if any of
 //! these readings does, and one that grants access only if all do.
 
+use super::MatchEffect;
 use crate::{Pattern, Text};
 
 /// Paths with a dot segment or a zero byte in any reading. They can resolve to any other path, so
@@ -18,11 +19,10 @@ const SEGMENT: &str = "[^/]+";
 const ANY: &str = ".*";
 const NOT_EMPTY: &str = ".+";
 
-/// The condition that a proxy checks for a path of a policy. `grants` says whether a match gives
-/// access.
-pub fn path_condition(path: &Text, grants: bool) -> Text {
+/// The condition that a proxy checks for a path of a policy.
+pub fn path_condition(path: &Text, effect: MatchEffect) -> Text {
     let pattern = match path {
-        _ if !grants => any_reading(path),
+        _ if effect == MatchEffect::Restricts => any_reading(path),
         Text::Exact(_) | Text::Prefix(_) => return path.clone(),
         Text::Regex(pattern) => all_readings(pattern.as_str()),
     };
@@ -130,8 +130,8 @@ mod tests {
             (&styles, "/a/b.css", [true, true]),
             (&styles, "/admin;.css", [true, false]),
         ] {
-            let matches =
-                [false, true].map(|grants| path_condition(condition, grants).matches(path));
+            let matches = [MatchEffect::Restricts, MatchEffect::Grants]
+                .map(|effect| path_condition(condition, effect).matches(path));
             assert_eq!(matches, expected, "{path}");
         }
     }

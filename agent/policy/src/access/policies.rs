@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     AuthorizationPolicy, Authorizer, HttpSettings, NamespaceTargets, RateLimitPolicy,
-    RequestAuthentication, RoutedPort,
+    RequestAuthentication, RoutedPort, Truth,
 };
 use crate::{RootNamespaces, matches_labels};
 
@@ -195,14 +195,14 @@ impl Selection {
         }
     }
 
-    /// Whether it includes a workload, apart from its Services. `None`: the labels of the pod are
-    /// not known yet.
-    pub fn includes(&self, workload: PolicyTarget<'_>) -> Option<bool> {
+    /// Whether it includes a workload, apart from its Services. That is unknown for a selector
+    /// until the labels of the pod are known.
+    pub fn includes(&self, workload: PolicyTarget<'_>) -> Truth {
         match (self, workload) {
-            (_, PolicyTarget::Routes(_)) => Some(false),
-            (Self::Pods(selector), PolicyTarget::Pod(_)) if selector.is_empty() => Some(true),
+            (_, PolicyTarget::Routes(_)) => Truth::False,
+            (Self::Pods(selector), PolicyTarget::Pod(_)) if selector.is_empty() => Truth::True,
             (Self::Pods(selector), PolicyTarget::Pod(labels)) => {
-                labels.map(|labels| matches_labels(selector, labels))
+                Truth::of_known(labels, |labels| matches_labels(selector, labels))
             }
             (Self::Pods(_), PolicyTarget::Gateway(gateway)) => {
                 self.includes(PolicyTarget::Pod(Some(&gateway.labels)))
@@ -210,12 +210,13 @@ impl Selection {
             (
                 Self::Gateways(gateways) | Self::Attached { gateways, .. },
                 PolicyTarget::Gateway(gateway),
-            ) => Some(gateways.contains(&gateway.name)),
-            (_, PolicyTarget::Pod(labels)) => Some(
-                labels
-                    .and_then(|labels| labels.get(USE_WAYPOINT))
-                    .is_some_and(|name| self.names_waypoint(name)),
-            ),
+            ) => gateways.contains(&gateway.name).into(),
+            (_, PolicyTarget::Pod(labels)) => {
+                let waypoint = labels.and_then(|labels| labels.get(USE_WAYPOINT));
+                waypoint
+                    .is_some_and(|name| self.names_waypoint(name))
+                    .into()
+            }
         }
     }
 }
@@ -296,10 +297,11 @@ fn select<'a, T: Selective>(
     let mut applying = Vec::new();
     for policy in policies {
         let selection = policy.2.selection();
-        if selection.includes(workload)?
-            && !(needs_selector && selection.labels().is_some_and(BTreeMap::is_empty))
-        {
-            applying.push(policy);
+        let lacks_selector = selection.labels().is_some_and(BTreeMap::is_empty);
+        match selection.includes(workload) {
+            Truth::Unknown => return None,
+            Truth::True if !(needs_selector && lacks_selector) => applying.push(policy),
+            Truth::True | Truth::False => {}
         }
     }
 
@@ -407,7 +409,11 @@ mod tests {
             let selection = Selection::Pods(labels(&selector));
             let gateway = GatewayTarget::new("istio=ingressgateway,team=web", [].into());
             let target = PolicyTarget::Gateway(&gateway);
-            assert_eq!(selection.includes(target), Some(expected), "{selector:?}");
+            assert_eq!(
+                selection.includes(target),
+                Truth::from(expected),
+                "{selector:?}"
+            );
         }
     }
 }

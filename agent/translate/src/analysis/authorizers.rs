@@ -4,7 +4,7 @@ use agent_objects::source_state::Reason;
 use agent_objects::{FieldPath, ServerKind};
 use agent_policy::{
     Attribute, AuthorizationPolicy, AuthorizationRule, GatewayTarget, PolicyAction, PolicyTarget,
-    Selection, gateway_labels, matches_labels,
+    Selection, Truth, gateway_labels, matches_labels,
 };
 
 use super::Checker;
@@ -89,7 +89,7 @@ impl Checker<'_> {
             })?;
 
             let target = GatewayTarget::new(&gateway_labels(&gateway.selector), [].into());
-            if selection.includes(PolicyTarget::Gateway(&target)) == Some(true) {
+            if selection.includes(PolicyTarget::Gateway(&target)) == Truth::True {
                 Some(format!("port {} of Gateway {key} is not HTTP", server.port))
             } else {
                 None

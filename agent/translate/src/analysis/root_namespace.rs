@@ -6,6 +6,7 @@ use agent_objects::source_state::{Problem, Reason, Severity};
 use agent_objects::{
     FieldPath, IstioGateway, Kind, LocalObjects, ObjectKey, PeerAuthentication, Resource,
 };
+use agent_policy::Truth;
 use agent_policy::telemetry::Telemetry;
 use agent_policy::{
     AuthorizationPolicy, GatewayTarget, ISTIO_ROOT, PolicyTarget, RequestAuthentication, Selection,
@@ -92,5 +93,6 @@ fn selects_any<'a>(
     let mut gateways =
         gateways.map(|gateway| GatewayTarget::new(&gateway_labels(&gateway.selector), [].into()));
     selection.labels().is_some_and(|labels| !labels.is_empty())
-        && gateways.any(|gateway| selection.includes(PolicyTarget::Gateway(&gateway)) == Some(true))
+        && gateways
+            .any(|gateway| selection.includes(PolicyTarget::Gateway(&gateway)) == Truth::True)
 }

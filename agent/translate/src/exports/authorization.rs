@@ -14,8 +14,8 @@ use agent_exports::local::{LocalExport, LocalView};
 use agent_ir::{Workload, Workloads};
 use agent_objects::LocalObjects;
 use agent_policy::{
-    Attribute, AuthorizationPolicy, AuthorizationRule, Condition, PolicyAction, PolicyTarget,
-    SecurityPolicies, Selection, matches_labels, selects_gateways,
+    Attribute, AuthorizationPolicy, AuthorizationRule, Condition, MatchEffect, PolicyAction,
+    PolicyTarget, SecurityPolicies, Selection, Truth, matches_labels, selects_gateways,
 };
 use federation_model::export::Protocol;
 use federation_model::{ServiceId, ServicePort};
@@ -262,7 +262,7 @@ fn attached<'a>(
                     && policy
                         .selection
                         .includes(PolicyTarget::Pod(Some(&pod.labels)))
-                        == Some(true))
+                        == Truth::True)
         };
 
         if is_named(id) || pods.iter().any(reaches) {
@@ -297,23 +297,23 @@ impl Gateway<'_> {
             is_certain,
         } in candidates
         {
-            let grants = policy.action == PolicyAction::Allow;
+            let effect = policy.action.effect();
             let rules = policy
                 .rules
                 .iter()
-                .flat_map(|rule| self.rule(rule, name, grants));
+                .flat_map(|rule| self.rule(rule, name, effect));
             let rules: Vec<ClientRule> = rules.collect();
 
-            match (grants, is_certain) {
-                (false, _) => {
+            match (effect, is_certain) {
+                (MatchEffect::Restricts, _) => {
                     result.deny.extend(rules);
                     result.deny_policies.resize(result.deny.len(), name.clone());
                 }
-                (true, true) => {
+                (MatchEffect::Grants, true) => {
                     certain.extend(rules);
                     certain_names.push(name.as_str());
                 }
-                (true, false) => {
+                (MatchEffect::Grants, false) => {
                     result.allow.push(rules);
                     result.allow_policies.push(name.clone());
                 }
@@ -333,58 +333,64 @@ impl Gateway<'_> {
     }
 
     /// One rule for each entry of `from`.
-    fn rule(&mut self, rule: &AuthorizationRule, policy: &str, grants: bool) -> Vec<ClientRule> {
+    fn rule(
+        &mut self,
+        rule: &AuthorizationRule,
+        policy: &str,
+        effect: MatchEffect,
+    ) -> Vec<ClientRule> {
         let Some(AuthorizationRule { mut from, when, .. }) =
-            rule.simplify(|condition| self.value(condition, policy, grants))
+            rule.simplify(|condition| self.value(condition, policy, effect))
         else {
             return Vec::new();
         };
 
         from.resize(from.len().max(1), Vec::new());
 
-        let identity = |Condition {
-                            attribute,
-                            is_negated,
-                        }: &Condition| {
-            let Attribute::Identity(clients) = attribute else {
-                return None;
-            };
-            Some(ClientCondition {
-                clients: clients.clone(),
-                is_negated: *is_negated,
-            })
-        };
-
         from.iter()
-            .map(|from| when.iter().chain(from).filter_map(identity).collect())
+            .map(|from| {
+                when.iter()
+                    .chain(from)
+                    .filter_map(client_condition)
+                    .collect()
+            })
             .collect()
     }
 
-    /// The value of a condition; `None` for the identity, which the gateway evaluates for each
+    /// The value of a condition. The identity stays unknown: the gateway evaluates it for each
     /// connection.
-    fn value(
-        &mut self,
-        Condition {
-            attribute,
-            is_negated,
-        }: &Condition,
-        policy: &str,
-        grants: bool,
-    ) -> Option<bool> {
-        match attribute {
-            Attribute::Identity(_) => None,
-            Attribute::Port(listed) => {
-                // Pods can have different ports.
-                let matches =
-                    |port: &u16| listed.iter().any(|listed| listed.get() == *port) != *is_negated;
-                Some(self.ports.iter().any(matches) && (!grants || self.ports.iter().all(matches)))
-            }
+    fn value(&mut self, condition: &Condition, policy: &str, effect: MatchEffect) -> Truth {
+        match &condition.attribute {
+            Attribute::Identity(_) => Truth::Unknown,
+            Attribute::Port(listed) => self.has_port(listed, condition.is_negated, effect).into(),
             _ => {
                 self.unchecked.insert(policy.to_owned());
-                Some(!grants)
+                Truth::fail_closed(effect)
             }
         }
     }
+
+    /// Pods can have different ports, and the gateway decides before it selects a pod. So a
+    /// condition must be true for all ports to grant access, and for one port to restrict it.
+    fn has_port(&self, listed: &[NonZeroU16], is_negated: bool, effect: MatchEffect) -> bool {
+        let ports = self.ports.iter();
+        let matching =
+            ports.filter(|port| listed.iter().any(|it| it.get() == **port) != is_negated);
+        let matching = matching.count();
+
+        matching > 0 && (effect == MatchEffect::Restricts || matching == self.ports.len())
+    }
+}
+
+fn client_condition(condition: &Condition) -> Option<ClientCondition> {
+    let Attribute::Identity(clients) = &condition.attribute else {
+        return None;
+    };
+
+    Some(ClientCondition {
+        clients: clients.clone(),
+        is_negated: condition.is_negated,
+    })
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use agent_exports::local::{LocalExport, LocalView};
 use agent_ir::Workloads;
-use agent_policy::{AuthorizationPolicy, PolicyTarget, SecurityPolicies};
+use agent_policy::{AuthorizationPolicy, PolicyTarget, SecurityPolicies, Truth};
 use federation_model::ServiceId;
 
 use crate::security::shared::export_label;
@@ -52,7 +52,7 @@ fn can_favor_waypoints(
                 || policy
                     .selection
                     .includes(PolicyTarget::Pod(labels.as_ref()))
-                    != Some(false)
+                    != Truth::False
         };
 
         let namespaces = [home]

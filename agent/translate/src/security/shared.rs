@@ -223,7 +223,7 @@ fn decode(
         return None;
     }
 
-    let allows = policy.action == PolicyAction::Allow;
+    let effect = policy.action.effect();
 
     for rule in &mut policy.rules {
         let AuthorizationRule { from, to, when } = rule;
@@ -235,10 +235,10 @@ fn decode(
         {
             if let Attribute::Identity(clients) = attribute {
                 // `cluster.local` means the cluster of the resource.
-                let grants = allows != *is_negated;
+                let effect = effect.of_values(*is_negated);
                 *clients = clients
                     .iter()
-                    .filter_map(|client| client.seen_from(origin, grants))
+                    .filter_map(|client| client.seen_from(origin, effect))
                     .collect();
             }
         }

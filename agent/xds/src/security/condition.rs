@@ -1,12 +1,13 @@
-//! Conditions of policies, as Envoy checks them.
+//! Conditions of policies, as Envoy checks them. `agent/policy/src/access/evaluate.rs` evaluates the
+//! same rules without Envoy.
 
 use agent_envoy_api::envoy::config::core::v3::CidrRange;
 use agent_envoy_api::envoy::config::rbac::v3 as rbac;
 use agent_envoy_api::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use agent_envoy_api::envoy::r#type::matcher::v3::{PathMatcher, StringMatcher, path_matcher};
 use agent_policy::{
-    AMBIGUOUS_PATH, Attribute, AuthorizationRule, ClientIdentity, Condition, Glob, IpRange,
-    SecurityBehavior, glob_regex, path_condition,
+    AMBIGUOUS_PATH, Attribute, AuthorizationRule, ClientIdentity, Condition, EnforcementPoint,
+    Glob, IpRange, MatchEffect, SecurityBehavior, glob_regex, path_condition,
 };
 use federation_model::TrustDomain;
 use rbac::permission::Rule;
@@ -33,11 +34,9 @@ pub(super) enum RbacProtocol {
 pub(super) struct RuleEncoder<'a> {
     /// The trust domain of the cluster.
     pub(super) own: &'a TrustDomain,
-    /// Whether the rules let clients in.
-    pub(super) grants: bool,
+    pub(super) effect: MatchEffect,
     pub(super) protocol: RbacProtocol,
-    /// Otherwise, the rules are for an ingress gateway.
-    pub(super) is_sidecar: bool,
+    pub(super) point: EnforcementPoint,
     pub(super) behavior: SecurityBehavior,
 }
 
@@ -47,117 +46,112 @@ enum Part {
     Request(rbac::Permission),
 }
 
+#[derive(Default)]
+struct Parts {
+    clients: Vec<rbac::Principal>,
+    requests: Vec<rbac::Permission>,
+}
+
+/// Which address of a client a condition reads.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Address {
+    /// That of the connection.
+    Peer,
+    /// That in `X-Forwarded-For`, or else that of the connection.
+    Forwarded,
+}
+
 impl RuleEncoder<'_> {
+    /// Envoy has separate trees for the client and for the request, and both must match. Validation
+    /// leaves only conditions on the client in `from`, and only those on the request in `to`.
     pub(super) fn rule(self, rule: &AuthorizationRule) -> rbac::Policy {
-        let encode = |conditions: &[Condition]| {
-            split(conditions.iter().map(|one| self.condition(one)).collect())
-        };
-        let (mut clients, mut requests) = encode(&rule.when);
+        let mut all = self.conditions(&rule.when);
 
         if !rule.from.is_empty() {
-            clients.push(one_client(
-                rule.from
-                    .iter()
-                    .map(|entry| all_clients(encode(entry).0))
-                    .collect(),
-            ));
+            let entries = rule
+                .from
+                .iter()
+                .map(|it| all_clients(self.conditions(it).clients));
+            all.clients.push(one_client(entries.collect()));
         }
 
         if !rule.to.is_empty() {
-            requests.push(one_request(
-                rule.to
-                    .iter()
-                    .map(|entry| all_requests(encode(entry).1))
-                    .collect(),
-            ));
+            let entries = rule
+                .to
+                .iter()
+                .map(|it| all_requests(self.conditions(it).requests));
+            all.requests.push(one_request(entries.collect()));
         }
 
         rbac::Policy {
-            permissions: vec![all_requests(requests)],
-            principals: vec![all_clients(clients)],
+            permissions: vec![all_requests(all.requests)],
+            principals: vec![all_clients(all.clients)],
         }
     }
 
-    fn condition(
-        self,
-        Condition {
+    fn conditions(self, conditions: &[Condition]) -> Parts {
+        let mut parts = Parts::default();
+        for Condition {
             attribute,
             is_negated,
-        }: &Condition,
-    ) -> Part {
-        let request = |rules: Vec<Rule>| {
-            let any = one_request(rules.into_iter().map(permission).collect());
-            Part::Request(if *is_negated {
-                permission(Rule::NotRule(Box::new(any)))
-            } else {
-                any
-            })
-        };
-
-        let client = |matching| Part::Client(if *is_negated { not(matching) } else { matching });
-        let token = |claims: Vec<Identifier>| {
-            client(one_client(claims.into_iter().map(principal).collect()))
-        };
-
-        let header = |name: &str, matchers: Vec<HeaderMatchSpecifier>| {
-            let rules = matchers
-                .into_iter()
-                .map(|matcher| Rule::Header(header(name, matcher)));
-            request(rules.collect())
-        };
-
-        let grants = self.grants != *is_negated;
-
-        match attribute {
-            Attribute::Identity(ids) => client(self.identities(ids, grants)),
-            Attribute::Address(all) => client(self.source(all, false, grants)),
-            Attribute::ForwardedAddress(all) => client(self.source(all, true, grants)),
-            Attribute::Destination(all) => {
-                request(all.iter().map(range).map(Rule::DestinationIp).collect())
+        } in conditions
+        {
+            match self.values(attribute, self.effect.of_values(*is_negated)) {
+                Part::Client(client) if *is_negated => parts.clients.push(not(client)),
+                Part::Client(client) => parts.clients.push(client),
+                Part::Request(request) if *is_negated => {
+                    parts
+                        .requests
+                        .push(permission(Rule::NotRule(Box::new(request))));
+                }
+                Part::Request(request) => parts.requests.push(request),
             }
-            Attribute::Port(ports) => request(
+        }
+
+        parts
+    }
+
+    /// Matches if the attribute has one of the listed values.
+    fn values(self, attribute: &Attribute, effect: MatchEffect) -> Part {
+        match attribute {
+            Attribute::Identity(ids) => Part::Client(self.identities(ids, effect)),
+            Attribute::Address(all) => Part::Client(self.source(all, Address::Peer, effect)),
+            Attribute::ForwardedAddress(all) => {
+                Part::Client(self.source(all, Address::Forwarded, effect))
+            }
+            Attribute::Destination(all) => any_rule(all.iter().map(range).map(Rule::DestinationIp)),
+            Attribute::Port(ports) => any_rule(
                 ports
                     .iter()
-                    .map(|port| Rule::DestinationPort(port.get().into()))
-                    .collect(),
+                    .map(|port| Rule::DestinationPort(port.get().into())),
             ),
-            Attribute::ServerName(names) => request(
-                names
-                    .iter()
-                    .map(|name| Rule::RequestedServerName(glob(name)))
-                    .collect(),
-            ),
-            Attribute::Host(hosts) => header(
-                ":authority",
-                hosts.iter().map(|host| self.host(host, grants)).collect(),
-            ),
-            Attribute::Method(methods) => header(
-                ":method",
-                methods.iter().map(|name| method(name, grants)).collect(),
-            ),
-            Attribute::Header(name, values) => header(name, values.iter().map(value).collect()),
-            Attribute::TokenSubject(subjects) => {
-                token(subjects.iter().flat_map(jwt::subject).collect())
+            Attribute::ServerName(names) => {
+                any_rule(names.iter().map(glob).map(Rule::RequestedServerName))
             }
-            Attribute::Claim(names, values) => token(
-                values
-                    .iter()
-                    .map(|value| jwt::claim(names, value))
-                    .collect(),
+            Attribute::Host(hosts) => any_header(
+                ":authority",
+                hosts.iter().map(|host| self.host(host, effect)),
             ),
-            Attribute::Path(paths) => request(
+            Attribute::Method(methods) => {
+                any_header(":method", methods.iter().map(|name| method(name, effect)))
+            }
+            Attribute::Header(name, values) => any_header(name, values.iter().map(value)),
+            Attribute::TokenSubject(subjects) => any_claim(subjects.iter().flat_map(jwt::subject)),
+            Attribute::Claim(names, values) => {
+                any_claim(values.iter().map(|value| jwt::claim(names, value)))
+            }
+            Attribute::Path(paths) => any_rule(
                 paths
                     .iter()
-                    .map(|path| url_path(text(&path_condition(path, grants))))
-                    .collect(),
+                    .map(|path| url_path(text(&path_condition(path, effect)))),
             ),
         }
     }
 
-    fn identities(self, ids: &[ClientIdentity], grants: bool) -> rbac::Principal {
+    fn identities(self, ids: &[ClientIdentity], effect: MatchEffect) -> rbac::Principal {
         let named = one_client(
             ids.iter()
-                .map(|id| identity(id, self.own, grants))
+                .map(|id| identity(id, self.own, effect))
                 .collect(),
         );
 
@@ -165,17 +159,17 @@ impl RuleEncoder<'_> {
         let mut conditions = vec![named, not(gateway(self.own.as_str()))];
 
         // Only an ingress gateway serves certificates with several URI names.
-        if grants && !self.is_sidecar {
+        if effect.grants() && self.point == EnforcementPoint::IngressGateway {
             conditions.push(not(without_identity()));
         }
 
         all_clients(conditions)
     }
 
-    fn host(self, host: &Glob, grants: bool) -> HeaderMatchSpecifier {
+    fn host(self, host: &Glob, effect: MatchEffect) -> HeaderMatchSpecifier {
         // Istio compares the port too. A client could then avoid a rule that denies, because routes
         // ignore the port.
-        let port = if grants && self.behavior.allow_compares_host_port {
+        let port = if effect.grants() && self.behavior.allow_compares_host_port {
             ""
         } else {
             "(:[0-9]+)?"
@@ -187,11 +181,10 @@ impl RuleEncoder<'_> {
 
     /// Clients with an address in the ranges. An east-west gateway hides the address, which can
     /// then be in any range.
-    fn source(self, ranges: &[IpRange], is_forwarded: bool, grants: bool) -> rbac::Principal {
-        let identifier = if is_forwarded {
-            Identifier::RemoteIp
-        } else {
-            Identifier::DirectRemoteIp
+    fn source(self, ranges: &[IpRange], address: Address, effect: MatchEffect) -> rbac::Principal {
+        let identifier = match address {
+            Address::Peer => Identifier::DirectRemoteIp,
+            Address::Forwarded => Identifier::RemoteIp,
         };
 
         let in_range = one_client(
@@ -203,17 +196,17 @@ impl RuleEncoder<'_> {
                 .collect(),
         );
 
-        if !self.is_sidecar {
+        if self.point == EnforcementPoint::IngressGateway {
             return in_range;
         }
 
         let mut hidden = behind_gateway(self.own);
-        if is_forwarded && self.protocol == RbacProtocol::Http {
+        if address == Address::Forwarded && self.protocol == RbacProtocol::Http {
             let named = header("x-forwarded-for", HeaderMatchSpecifier::PresentMatch(true));
             hidden = all_clients(vec![hidden, not(principal(Identifier::Header(named)))]);
         }
 
-        if grants {
+        if effect.grants() {
             all_clients(vec![in_range, not(hidden)])
         } else {
             one_client(vec![in_range, hidden])
@@ -238,17 +231,16 @@ pub(super) fn tunnel() -> rbac::Policy {
     policy(Rule::Header(method), all_clients(Vec::new()))
 }
 
-fn split(parts: Vec<Part>) -> (Vec<rbac::Principal>, Vec<rbac::Permission>) {
-    let mut clients = Vec::new();
-    let mut requests = Vec::new();
-    for part in parts {
-        match part {
-            Part::Client(client) => clients.push(client),
-            Part::Request(request) => requests.push(request),
-        }
-    }
+fn any_rule(rules: impl Iterator<Item = Rule>) -> Part {
+    Part::Request(one_request(rules.map(permission).collect()))
+}
 
-    (clients, requests)
+fn any_header(name: &str, values: impl Iterator<Item = HeaderMatchSpecifier>) -> Part {
+    any_rule(values.map(|value| Rule::Header(header(name, value))))
+}
+
+fn any_claim(claims: impl Iterator<Item = Identifier>) -> Part {
+    Part::Client(one_client(claims.map(principal).collect()))
 }
 
 fn range(IpRange(range): &IpRange) -> CidrRange {
@@ -272,9 +264,9 @@ fn value(value: &Glob) -> HeaderMatchSpecifier {
 }
 
 /// Some servers read `post` as `POST`, so a rule that denies ignores the case.
-fn method(name: &Glob, grants: bool) -> HeaderMatchSpecifier {
+fn method(name: &Glob, effect: MatchEffect) -> HeaderMatchSpecifier {
     // `*` becomes a regular expression, for which Envoy rejects this flag.
-    let ignore_case = !grants && *name != Glob::Any;
+    let ignore_case = !effect.grants() && *name != Glob::Any;
     HeaderMatchSpecifier::StringMatch(StringMatcher {
         ignore_case,
         ..glob(name)

@@ -4,7 +4,7 @@
 //! it too.
 
 use agent_envoy_api::envoy::config::rbac::v3::Principal;
-use agent_policy::{ClientIdentity, Glob};
+use agent_policy::{ClientIdentity, Glob, MatchEffect};
 use federation_model::{SpiffeId, TrustDomain};
 
 use super::certificate::authenticated;
@@ -13,28 +13,30 @@ use crate::common::messages::{contains, exact, prefix, suffix};
 
 const SCHEME: &str = "spiffe://";
 
-/// The clients with an identity. `own` is the trust domain of the cluster; `grants` says whether
-/// they get access.
-pub(super) fn identity(identity: &ClientIdentity, own: &TrustDomain, grants: bool) -> Principal {
-    let domains = || {
-        prefix(if grants {
-            format!("{SCHEME}{own}/")
-        } else {
-            SCHEME.to_owned()
-        })
-    };
+/// The clients with an identity. `own` is the trust domain of the cluster.
+pub(super) fn identity(
+    identity: &ClientIdentity,
+    own: &TrustDomain,
+    effect: MatchEffect,
+) -> Principal {
+    // A value without a trust domain grants access only in the local one.
+    let domains = prefix(if effect.grants() {
+        format!("{SCHEME}{own}/")
+    } else {
+        SCHEME.to_owned()
+    });
 
     let matchers = match identity {
         ClientIdentity::Principal(glob) => match glob.with_domain(own) {
             (Glob::Exact(name), _) => vec![exact(format!("{SCHEME}{name}"))],
             (Glob::Prefix(start), true) => vec![prefix(format!("{SCHEME}{start}"))],
-            (Glob::Prefix(start), false) => vec![prefix(format!("{SCHEME}{start}")), domains()],
-            (Glob::Suffix(end), _) => vec![suffix(end), domains()],
-            (Glob::Any, _) => vec![domains()],
+            (Glob::Prefix(start), false) => vec![prefix(format!("{SCHEME}{start}")), domains],
+            (Glob::Suffix(end), _) => vec![suffix(end), domains],
+            (Glob::Any, _) => vec![domains],
         },
         ClientIdentity::Namespace(glob) => {
             let path = |start: String| {
-                if grants {
+                if effect.grants() {
                     prefix(format!("{SCHEME}{own}{start}"))
                 } else {
                     contains(start)
@@ -50,7 +52,7 @@ pub(super) fn identity(identity: &ClientIdentity, own: &TrustDomain, grants: boo
         }
         ClientIdentity::Account { namespace, name } => {
             let path = format!("/ns/{namespace}/sa/{name}");
-            vec![if grants {
+            vec![if effect.grants() {
                 exact(format!("{SCHEME}{own}{path}"))
             } else {
                 suffix(path)
@@ -67,10 +69,11 @@ pub(super) fn identity(identity: &ClientIdentity, own: &TrustDomain, grants: boo
     }
 
     let named = all_clients(named);
-    if grants {
+    if effect.grants() {
         return named;
     }
 
+    // The gateway of another cluster can connect for any workload of that cluster.
     one_client(vec![
         named,
         identity

@@ -4,7 +4,7 @@ use agent_envoy_api::envoy::config::rbac::v3::rbac::Action;
 use agent_envoy_api::envoy::config::rbac::v3::{Policy, Rbac};
 use agent_envoy_api::envoy::extensions::filters::http::rbac::v3::Rbac as HttpFilter;
 use agent_envoy_api::envoy::extensions::filters::network::rbac::v3::Rbac as TcpFilter;
-use agent_policy::{Authorization, EffectivePolicies, NamedRule, RuleSet};
+use agent_policy::{Authorization, EffectivePolicies, MatchEffect, NamedRule, RuleSet};
 use federation_model::TrustDomain;
 
 use super::condition::{RbacProtocol, RuleEncoder, ambiguous_path, tunnel};
@@ -47,9 +47,9 @@ fn stages(
     let rbac = |rules: &Option<Vec<NamedRule>>, action: Action| {
         let encoder = RuleEncoder {
             own,
-            grants: action == Action::Allow,
+            effect: effect(action),
             protocol,
-            is_sidecar: !policies.is_ingress,
+            point: policies.enforcement_point(),
             behavior: policies.settings.behavior,
         };
 
@@ -83,6 +83,13 @@ fn stages(
         stage(local, Action::Allow),
         stage(shared, Action::Allow),
     ]
+}
+
+fn effect(action: Action) -> MatchEffect {
+    match action {
+        Action::Allow => MatchEffect::Grants,
+        Action::Deny | Action::Log => MatchEffect::Restricts,
+    }
 }
 
 fn add_denial(filter: &mut HttpFilter, name: &str, rule: Policy) {

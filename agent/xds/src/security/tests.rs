@@ -1,14 +1,21 @@
 //! Rules of filters. `agent/agent/tests/it/access.rs` sends requests through them.
 
 use agent_envoy_api::envoy::config::rbac::v3::Policy;
+use agent_policy::MatchEffect::{Grants, Restricts};
 use agent_policy::{
-    Attribute, AuthorizationRule, ClientIdentity, Condition, Glob, SecurityBehavior,
+    Attribute, AuthorizationRule, ClientIdentity, Condition, EnforcementPoint, Glob, MatchEffect,
+    SecurityBehavior,
 };
 use prost::Message;
 
 use super::condition::{RbacProtocol, RuleEncoder};
 
-fn rule(grants: bool, protocol: RbacProtocol, attribute: Attribute, is_negated: bool) -> Policy {
+fn rule(
+    effect: MatchEffect,
+    protocol: RbacProtocol,
+    attribute: Attribute,
+    is_negated: bool,
+) -> Policy {
     let own = "east.lab".parse().unwrap();
     let rule = AuthorizationRule {
         when: vec![Condition {
@@ -21,9 +28,9 @@ fn rule(grants: bool, protocol: RbacProtocol, attribute: Attribute, is_negated: 
     let behavior = SecurityBehavior::default();
     RuleEncoder {
         own: &own,
-        grants,
+        effect,
         protocol,
-        is_sidecar: false,
+        point: EnforcementPoint::IngressGateway,
         behavior,
     }
     .rule(&rule)
@@ -43,9 +50,9 @@ fn wildcards_never_grant_access_to_other_trust_domains() {
     ];
 
     for identity in identities {
-        let names_own = |grants, is_negated| {
+        let names_own = |effect, is_negated| {
             let attribute = Attribute::Identity(vec![identity.clone()]);
-            let rule = rule(grants, RbacProtocol::Tcp, attribute, is_negated);
+            let rule = rule(effect, RbacProtocol::Tcp, attribute, is_negated);
             // The local gateway has no identity for policies.
             let rule = String::from_utf8_lossy(&rule.encode_to_vec())
                 .replace("east.lab/isthmus/gateway", "");
@@ -53,8 +60,13 @@ fn wildcards_never_grant_access_to_other_trust_domains() {
         };
 
         // A negated condition of a policy that allows must exclude all of them, too.
-        let found = [(true, false), (true, true), (false, false), (false, true)]
-            .map(|(grants, is_negated)| names_own(grants, is_negated));
+        let found = [
+            (Grants, false),
+            (Grants, true),
+            (Restricts, false),
+            (Restricts, true),
+        ]
+        .map(|(effect, is_negated)| names_own(effect, is_negated));
         assert_eq!(found, [true, false, false, true], "{identity:?}");
     }
 }
@@ -66,7 +78,7 @@ fn conditions_that_no_client_can_meet_are_valid_for_envoy() {
         Attribute::Identity(Vec::new()),
         Attribute::TokenSubject(vec![without_slash]),
     ] {
-        let rule = format!("{:?}", rule(true, RbacProtocol::Http, attribute, false));
+        let rule = format!("{:?}", rule(Grants, RbacProtocol::Http, attribute, false));
         assert!(
             rule.contains("NotId") && !rule.contains("ids: []"),
             "{rule}"

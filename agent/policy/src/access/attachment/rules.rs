@@ -4,13 +4,11 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use federation_model::{SpiffeId, TrustDomain};
-
 use super::{Attachment, PortMap, Scope};
 use crate::access::policy_set::Named;
 use crate::access::{
     Attribute, Authorization, AuthorizationPolicy, AuthorizationRule, ClientIdentity, Condition,
-    Glob, NamedRule, PolicyAction, RuleSet,
+    Glob, MatchEffect, NamedRule, RuleSet, Truth,
 };
 
 /// Maximum number of pairs of an attached and a shared `ALLOW` rule. With more, no client is
@@ -34,8 +32,8 @@ impl Attachment {
         let mut stages = lower([selecting.as_slice(), shared]);
         let gateways = self.named_gateways(&stages);
         if let Some((path, ports)) = &self.waypoint {
-            change_rules(&mut stages, |rule, grants| {
-                stand_for_clients(rule, grants, path, ports)
+            change_rules(&mut stages, |rule, effect| {
+                stand_for_clients(rule, effect, path, ports)
             });
         }
 
@@ -47,8 +45,8 @@ impl Attachment {
             };
 
             let mut own = lower([std::slice::from_ref(policy), &[]]);
-            change_rules(&mut own, |rule, grants| {
-                Vec::from_iter(self.limit(rule, grants, scope))
+            change_rules(&mut own, |rule, effect| {
+                Vec::from_iter(self.limit(rule, effect, scope))
             });
 
             let Authorization {
@@ -122,22 +120,27 @@ impl Attachment {
     }
 
     /// The rule of an attached policy for the proxy. Its conditions name the ports of Services.
-    fn limit(&self, mut named: NamedRule, grants: bool, scope: &Scope) -> Option<NamedRule> {
-        if grants && *scope == Scope::Unknown {
+    fn limit(&self, mut named: NamedRule, effect: MatchEffect, scope: &Scope) -> Option<NamedRule> {
+        // Until the Services of the pod are known, the policy may not apply to it.
+        if effect.grants() && *scope == Scope::Unknown {
             return None;
         }
 
-        named.rule = named.rule.simplify(
-            |Condition {
-                 attribute,
-                 is_negated,
-             }| match (attribute, self.routed) {
-                (Attribute::Port(ports), Some(port)) => Some(ports.contains(&port) != *is_negated),
-                (Attribute::Port(_), None) if *scope == Scope::Unknown => Some(true),
-                (Attribute::Destination(_), Some(_)) => Some(!grants),
-                _ => None,
-            },
-        )?;
+        named.rule = named.rule.simplify(|condition| {
+            match (&condition.attribute, self.routed) {
+                // The routes of a waypoint are for one port of a Service.
+                (Attribute::Port(ports), Some(port)) => {
+                    Truth::from(ports.contains(&port)).negate_if(condition.is_negated)
+                }
+                // The ports of the pod behind the listed ones are not known.
+                (Attribute::Port(_), None) if *scope == Scope::Unknown => {
+                    Truth::fail_closed(effect)
+                }
+                // The waypoint has not selected a pod yet.
+                (Attribute::Destination(_), Some(_)) => Truth::fail_closed(effect),
+                _ => Truth::Unknown,
+            }
+        })?;
 
         if let Scope::Ports(map) | Scope::Workload(map) = scope {
             for condition in conditions_mut(&mut named.rule) {
@@ -158,109 +161,9 @@ impl Attachment {
     }
 }
 
-impl Authorization {
-    /// Whether a condition that does not name a waypoint treats it better than its client. `None`:
-    /// any client of the cluster.
-    ///
-    /// If there is none, the rules allow the waypoint only what they allow the client, or what they
-    /// grant the waypoint by name. An external authorizer can have such a condition.
-    pub fn favors(
-        &self,
-        own: &TrustDomain,
-        waypoint: &SpiffeId,
-        client: Option<&SpiffeId>,
-    ) -> bool {
-        if self.custom.enforced.iter().flatten().next().is_some() {
-            return true;
-        }
-
-        let [local, shared] = &self.allow;
-        let stages = [(&self.deny, false), (local, true), (shared, true)];
-
-        stages.into_iter().any(|(rules, grants)| {
-            let mut conditions = rules
-                .enforced
-                .iter()
-                .flatten()
-                .flat_map(|named| named.rule.conditions());
-
-            conditions.any(
-                |Condition {
-                     attribute,
-                     is_negated,
-                 }| {
-                    let Attribute::Identity(listed) = attribute else {
-                        return false;
-                    };
-
-                    let grants = grants != *is_negated;
-                    let is_favored = |id: &SpiffeId| {
-                        listed.iter().any(|it| it.includes(id, own, grants)) == grants
-                    };
-                    let is_named = listed
-                        .iter()
-                        .any(|it| account(it).is_some() && it.includes(waypoint, own, grants));
-
-                    let has_all = |it: &ClientIdentity| {
-                        matches!(
-                            it,
-                            ClientIdentity::Principal(Glob::Any)
-                                | ClientIdentity::Namespace(Glob::Any)
-                        )
-                    };
-
-                    let favors_client =
-                        client.map_or_else(|| listed.iter().any(has_all), is_favored);
-                    is_favored(waypoint) && !is_named && !favors_client
-                },
-            )
-        })
-    }
-}
-
-impl AuthorizationPolicy {
-    /// Like [`Authorization::favors`], for any waypoint of another cluster and any of its clients.
-    pub fn can_favor_waypoints(&self) -> bool {
-        let is_allow = self.action == PolicyAction::Allow;
-        let favors = |Condition {
-                          attribute,
-                          is_negated,
-                      }: &Condition| match attribute {
-            Attribute::Identity(listed) => {
-                let grants = is_allow != *is_negated;
-                !listed
-                    .iter()
-                    .all(|it| has_whole_domains(it) || (grants && account(it).is_some()))
-            }
-            Attribute::Address(_) | Attribute::ForwardedAddress(_) => true,
-            _ => false,
-        };
-
-        self.can_deny()
-            && (matches!(self.action, PolicyAction::Custom(_))
-                || self
-                    .rules
-                    .iter()
-                    .flat_map(AuthorizationRule::conditions)
-                    .any(favors))
-    }
-}
-
-/// Whether it includes all workloads of a trust domain or none. A waypoint has the trust domain of
-/// its clients.
-fn has_whole_domains(client: &ClientIdentity) -> bool {
-    match client {
-        ClientIdentity::Principal(Glob::Any) | ClientIdentity::Namespace(Glob::Any) => true,
-        ClientIdentity::Principal(Glob::Prefix(text)) => text
-            .split_once('/')
-            .is_none_or(|(_, path)| "ns/".starts_with(path)),
-        _ => false,
-    }
-}
-
 /// The trust domain and the path of a single service account. `None` as the domain is the local
 /// one.
-fn account(client: &ClientIdentity) -> Option<(Option<&str>, String)> {
+pub(super) fn account(client: &ClientIdentity) -> Option<(Option<&str>, String)> {
     match client {
         ClientIdentity::Principal(Glob::Exact(text)) => {
             let (domain, path) = text.split_once("/ns/")?;
@@ -280,7 +183,7 @@ fn account(client: &ClientIdentity) -> Option<(Option<&str>, String)> {
 /// what a rule grants the waypoint with this path holds for all workloads of its trust domain.
 fn stand_for_clients(
     mut named: NamedRule,
-    grants: bool,
+    effect: MatchEffect,
     path: &str,
     ports: &BTreeSet<NonZeroU16>,
 ) -> Vec<NamedRule> {
@@ -296,12 +199,14 @@ fn stand_for_clients(
 
         for client in clients {
             *client = match account(client) {
-                Some((domain, own)) if own == path && grants != *is_negated => match domain {
-                    Some(domain) => {
-                        ClientIdentity::Principal(Glob::Prefix(format!("{domain}/ns/")))
+                Some((domain, own)) if own == path && effect.of_values(*is_negated).grants() => {
+                    match domain {
+                        Some(domain) => {
+                            ClientIdentity::Principal(Glob::Prefix(format!("{domain}/ns/")))
+                        }
+                        None => ClientIdentity::Namespace(Glob::Any),
                     }
-                    None => ClientIdentity::Namespace(Glob::Any),
-                },
+                }
                 _ => continue,
             };
         }
@@ -317,8 +222,11 @@ fn stand_for_clients(
     vec![named, wide]
 }
 
-/// Replaces each rule. The second argument of `change` is whether a match gives access.
-fn change_rules(stages: &mut Authorization, change: impl Fn(NamedRule, bool) -> Vec<NamedRule>) {
+/// Replaces each rule. The second argument of `change` is the effect of its stage.
+fn change_rules(
+    stages: &mut Authorization,
+    change: impl Fn(NamedRule, MatchEffect) -> Vec<NamedRule>,
+) {
     let Authorization {
         audit,
         custom,
@@ -326,17 +234,17 @@ fn change_rules(stages: &mut Authorization, change: impl Fn(NamedRule, bool) -> 
         allow: [local, shared],
     } = stages;
 
-    for (set, grants) in [
-        (audit, false),
-        (custom, false),
-        (deny, false),
-        (local, true),
-        (shared, true),
+    for (set, effect) in [
+        (audit, MatchEffect::Restricts),
+        (custom, MatchEffect::Restricts),
+        (deny, MatchEffect::Restricts),
+        (local, MatchEffect::Grants),
+        (shared, MatchEffect::Grants),
     ] {
         for rules in set.enforced.iter_mut().chain(&mut set.dry_run) {
             *rules = std::mem::take(rules)
                 .into_iter()
-                .flat_map(|rule| change(rule, grants))
+                .flat_map(|rule| change(rule, effect))
                 .collect();
         }
     }
