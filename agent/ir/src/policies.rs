@@ -35,54 +35,74 @@ impl WorkloadClass {
 /// The policies that apply to each class.
 pub type PolicySets = SharedMap<WorkloadClass, Arc<PolicySet>>;
 
-/// All policies, and the effective ones of the known classes.
+/// All policies, and the effective ones of the known classes. Many classes have the same set of
+/// policies, so each set is lowered to rules once.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Policies {
     /// All policies.
     pub all: Arc<SecurityPolicies>,
     sets: PolicySets,
-    effective: SharedMap<Arc<PolicySet>, Lowered>,
+    /// A cache. A missing entry costs time, but changes no result.
+    effective: SharedMap<Arc<PolicySet>, CachedRules>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Lowered {
+struct CachedRules {
     policies: Arc<EffectivePolicies>,
-    /// The number of classes with these policies.
+    /// The number of classes with this set. Counting them spares a pass over all classes for each
+    /// new pod.
     classes: usize,
 }
 
 impl Policies {
-    /// Lowers each set once. If no policy has changed since `last`, only the new sets. Equal
-    /// results keep the pointers that they have in `last`.
-    pub fn new(all: Arc<SecurityPolicies>, sets: PolicySets, last: &Self) -> Self {
+    /// The result does not depend on `previous`, which only saves work. Equal rules keep the
+    /// pointer that they have there, so that proxies get no update.
+    pub fn new(all: Arc<SecurityPolicies>, sets: PolicySets, previous: &Self) -> Self {
+        // A set only names its policies. After a change of any policy, no cached rules are valid.
         let empty = Self::default();
-        let known = if last.all == all { last } else { &empty };
-        let mut effective = known.effective.clone();
+        let valid = if previous.all == all {
+            previous
+        } else {
+            &empty
+        };
 
-        for set in sets.changes(&known.sets).filter_map(|change| change.after) {
-            let lower = || {
-                let last = last.effective.get(set).map(|it| &it.policies);
-                let policies = memo::reuse(last, all.lower(set));
-                Lowered {
-                    policies,
-                    classes: 0,
-                }
-            };
-            effective.get_or_insert_with(set, lower).classes += 1;
-        }
-
-        for set in sets.changes(&known.sets).filter_map(|change| change.before) {
-            match effective.get_mut(set) {
-                Some(Lowered { classes: 1, .. }) => drop(effective.remove(set)),
-                Some(lowered) => lowered.classes -= 1,
-                None => {}
-            }
-        }
-
-        Self {
+        let mut policies = Self {
             all,
-            sets,
-            effective,
+            sets: sets.clone(),
+            effective: valid.effective.clone(),
+        };
+
+        // Additions come first, so that a set which moves between classes stays in the cache.
+        let changes = Vec::from_iter(sets.changes(&valid.sets));
+        for set in changes.iter().filter_map(|change| change.after) {
+            policies.add_class(set, previous);
+        }
+        for set in changes.iter().filter_map(|change| change.before) {
+            policies.remove_class(set);
+        }
+
+        policies
+    }
+
+    fn add_class(&mut self, set: &Arc<PolicySet>, previous: &Self) {
+        let cached = self.effective.get_or_insert_with(set, || {
+            let before = previous.effective.get(set).map(|it| &it.policies);
+            CachedRules {
+                policies: memo::reuse(before, self.all.lower(set)),
+                classes: 0,
+            }
+        });
+        cached.classes += 1;
+    }
+
+    fn remove_class(&mut self, set: &Arc<PolicySet>) {
+        let Some(cached) = self.effective.get_mut(set) else {
+            return;
+        };
+
+        cached.classes -= 1;
+        if cached.classes == 0 {
+            self.effective.remove(set);
         }
     }
 
@@ -115,12 +135,10 @@ impl Policies {
 
     /// The policies of a class.
     pub fn get(&self, class: &WorkloadClass) -> Arc<EffectivePolicies> {
-        self.lower(&self.set(class))
-    }
-
-    fn lower(&self, set: &PolicySet) -> Arc<EffectivePolicies> {
-        self.effective
-            .get(set)
-            .map_or_else(|| self.all.lower(set).into(), |it| Arc::clone(&it.policies))
+        let set = self.set(class);
+        match self.effective.get(&set) {
+            Some(cached) => Arc::clone(&cached.policies),
+            None => Arc::new(self.all.lower(&set)),
+        }
     }
 }

@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 
 use super::application::with_protocol;
 use super::{filter, http_listener, lua, manager, static_cluster, with};
-use crate::as_object;
 use crate::probes::{Check, FIRST_PORT, Probe};
 
 /// Runs an HTTP probe, with the clusters below.
@@ -22,87 +21,76 @@ fn name(port: u16) -> String {
 pub(super) fn listeners(probes: &[Probe]) -> impl Iterator<Item = Value> {
     probes.iter().zip(FIRST_PORT..).map(|(probe, port)| {
         let name = name(port);
-        let manager = match &probe.check {
+        let handler = match &probe.check {
             Check::Http { path, tls } => {
                 let scheme = if *tls { "https" } else { "http" };
-                let constants = format!(
-                    "local SCHEME, PORT, PATH = '{scheme}', {}, {}",
-                    probe.target,
-                    lua::quote(path)
-                );
-
-                let script = lua::config(&constants, SCRIPT);
-                let mut manager = manager(
-                    &name,
-                    "/",
-                    vec![filter("envoy.filters.http.lua", "lua.v3.Lua", script)],
-                );
-
-                // The script answers all requests, and a hook can take as long as the grace period
-                // of its pod.
-                as_object(&mut manager).extend([
-                    ("route_config".to_owned(), json!({})),
-                    ("stream_idle_timeout".to_owned(), json!("0s")),
-                ]);
-                manager
+                http_handler(&name, scheme, probe.target, path)
             }
-            Check::Grpc => manager(&name, "/grpc.health.v1.Health/Check", Vec::new()),
-            Check::Tcp { .. } => {
-                let config = json!({
-                    "pass_through_mode": false,
-                    "cluster_min_healthy_percentages": { &name: { "value": 100 } },
-                    "headers": [{ "name": ":path", "string_match": { "prefix": "/" } }],
-                });
-
-                manager(
-                    &name,
-                    "/",
-                    vec![filter(
-                        "envoy.filters.http.health_check",
-                        "health_check.v3.HealthCheck",
-                        config,
-                    )],
-                )
-            }
+            Check::Grpc => grpc_handler(&name),
+            Check::Tcp { .. } => tcp_handler(&name),
         };
 
-        http_listener(&name, port, &manager)
+        http_listener(&name, port, &handler)
     })
 }
 
+/// The script has the target of the probe as constants, so a client cannot choose another one.
+fn http_handler(name: &str, scheme: &str, port: u16, path: &str) -> Value {
+    let path = lua::quote(path);
+    let constants = format!("local SCHEME, PORT, PATH = '{scheme}', {port}, {path}");
+    let script = lua::config(&constants, SCRIPT);
+    let script = filter("envoy.filters.http.lua", "lua.v3.Lua", script);
+
+    // The script answers all requests, so there is no route. A hook can take as long as the grace
+    // period of its pod.
+    let handler = with(manager(name, "/", vec![script]), "route_config", json!({}));
+    with(handler, "stream_idle_timeout", json!("0s"))
+}
+
+/// Its only route is the health check, so no other method of the application is reachable.
+fn grpc_handler(name: &str) -> Value {
+    manager(name, "/grpc.health.v1.Health/Check", Vec::new())
+}
+
+/// Answers each request with the result of [`tcp_check`], and forwards none.
+fn tcp_handler(name: &str) -> Value {
+    let config = json!({
+        "pass_through_mode": false,
+        "cluster_min_healthy_percentages": { name: { "value": 100 } },
+        "headers": [{ "name": ":path", "string_match": { "prefix": "/" } }],
+    });
+    let health_check = filter(
+        "envoy.filters.http.health_check",
+        "health_check.v3.HealthCheck",
+        config,
+    );
+
+    manager(name, "/", vec![health_check])
+}
+
+/// The HTTP probes share their clusters, and each other probe has its own.
 pub(super) fn clusters(probes: &[Probe]) -> impl Iterator<Item = Value> {
     let mut clusters = BTreeMap::new();
     for (probe, port) in probes.iter().zip(FIRST_PORT..) {
-        let to_port = || static_cluster(&name(port), "$(POD_IP)", probe.target);
+        let name = name(port);
+        let application = static_cluster(&name, "$(POD_IP)", probe.target);
 
         match probe.check {
             Check::Http { .. } => clusters.extend(http_clusters()),
-            Check::Grpc => clusters.extend([(
-                name(port),
-                with_protocol(to_port(), "http2_protocol_options"),
-            )]),
-            Check::Tcp { period_seconds } => clusters.extend([(
-                name(port),
-                with(to_port(), "health_checks", tcp_check(period_seconds)),
-            )]),
+            Check::Grpc => {
+                clusters.insert(name, with_protocol(application, "http2_protocol_options"));
+            }
+            Check::Tcp { period_seconds } => {
+                let checked = with(application, "health_checks", tcp_check(period_seconds));
+                clusters.insert(name, checked);
+            }
         }
     }
 
     clusters.into_values()
 }
 
-/// A redirect can lead to another port or scheme, so the script names the address.
 fn http_clusters() -> [(String, Value); 2] {
-    let cluster = |name| {
-        let cluster = json!({
-            "name": name,
-            "type": "ORIGINAL_DST",
-            "lb_policy": "CLUSTER_PROVIDED",
-            "original_dst_lb_config": { "use_http_header": true },
-        });
-        with_protocol(cluster, "http_protocol_options")
-    };
-
     // Like kubelets, it accepts every certificate.
     let tls = json!({
         "name": "envoy.transport_sockets.tls",
@@ -113,12 +101,23 @@ fn http_clusters() -> [(String, Value); 2] {
     });
 
     [
-        (HTTP.to_owned(), cluster(HTTP)),
+        (HTTP.to_owned(), http_cluster(HTTP)),
         (
             HTTPS.to_owned(),
-            with(cluster(HTTPS), "transport_socket", tls),
+            with(http_cluster(HTTPS), "transport_socket", tls),
         ),
     ]
+}
+
+/// A redirect can lead to another port or scheme, so the script names the address.
+fn http_cluster(name: &str) -> Value {
+    let cluster = json!({
+        "name": name,
+        "type": "ORIGINAL_DST",
+        "lb_policy": "CLUSTER_PROVIDED",
+        "original_dst_lb_config": { "use_http_header": true },
+    });
+    with_protocol(cluster, "http_protocol_options")
 }
 
 /// An open port gets as many connections as from a kubelet. A closed one is checked every second.

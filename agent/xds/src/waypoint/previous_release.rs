@@ -10,7 +10,7 @@ use federation_testkit::fixtures;
 
 #[test]
 fn waypoint_keeps_the_format_of_its_alpn_names() {
-    let configs = super::routing::chain(None)
+    let configs = super::routing::chain(super::routing::Routed::AnyPort)
         .filters
         .into_iter()
         .filter_map(|filter| {

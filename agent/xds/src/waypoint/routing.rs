@@ -28,41 +28,71 @@ use crate::{http, telemetry, upstream};
 /// The name of the routes, and the beginning of the names of their filter chains.
 pub(super) const NAME: &str = "routing";
 
+/// The requests of a filter chain.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Routed<'a> {
+    /// For all service ports of the namespace. The chain enforces no AuthorizationPolicy: the
+    /// selected pod does, for the real client.
+    AnyPort,
+    /// For the service port with this SNI, at a waypoint with Istio's semantics. Its routes can lead
+    /// to the pods of other Services, so the chain enforces the policies of the port first.
+    Port(&'a str),
+}
+
 /// The filter chains, each with the beginning of its SNIs.
 pub(super) fn chains(waypoint: &Waypoint) -> impl Iterator<Item = (String, FilterChain)> {
-    // A listener needs a chain. This SNI selects no virtual host, so that no client avoids the
-    // policies.
-    let common = if waypoint.follows_istio {
+    // With Istio's semantics, each routed port has its own chain. A listener still needs a chain,
+    // so the common one gets an SNI that selects no virtual host. No client can use it to avoid the
+    // policies of a port.
+    let common_sni = if waypoint.follows_istio {
         "unrouted."
     } else {
         SNI_PREFIX
     };
 
-    let ports = waypoint
-        .routed
-        .keys()
-        .map(service_name)
-        .map(|name| (name.clone(), chain(Some(&name))));
-    ports.chain([(common.to_owned(), chain(None))])
+    let ports = waypoint.routed.keys().map(service_name);
+    let ports = ports.map(|sni| (sni.clone(), chain(Routed::Port(&sni))));
+    ports.chain([(common_sni.to_owned(), chain(Routed::AnyPort))])
 }
 
-/// With the SNI of a service port, it enforces the policies of that port.
-pub(super) fn chain(port: Option<&str>) -> FilterChain {
-    let further = if port.is_some() {
-        format!("{HTTP_POOL_ALPN},{OWN_IDENTITY_ALPN},")
-    } else {
-        String::new()
+pub(super) fn chain(routed: Routed<'_>) -> FilterChain {
+    let name = match routed {
+        Routed::AnyPort => NAME.to_owned(),
+        Routed::Port(sni) => format!("{NAME}/{sni}"),
     };
 
-    // Envoy has a connection pool for each list of protocols, and TLS authenticates the list.
-    let protocols = format!(
-        "{HTTP_ALPN},{further}{CLIENT_ALPN}%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT% {PEER}"
-    );
-    let client = Config {
+    // The checks of the peer come first, so that only an accepted client is passed on.
+    let mut filters = peers::network_filters();
+    filters.extend([
+        filter_state::client_address(),
+        filter_state::set(&name_client_upstream(routed)),
+        listener::filter(
+            "envoy.filters.network.http_connection_manager",
+            &manager(routed),
+        ),
+    ]);
+
+    listener::tls_chain(&name, tls::sidecar(), filters)
+}
+
+/// Writes the address and the identity of the client into the ALPN list of upstream connections.
+/// TLS authenticates that list, and Envoy has a connection pool for each list, so two clients never
+/// share a connection.
+fn name_client_upstream(routed: Routed<'_>) -> Config {
+    let client = format!("{CLIENT_ALPN}%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT% {PEER}");
+    let protocols = match routed {
+        Routed::AnyPort => format!("{HTTP_ALPN},{client}"),
+        Routed::Port(_) => format!("{HTTP_ALPN},{HTTP_POOL_ALPN},{OWN_IDENTITY_ALPN},{client}"),
+    };
+
+    Config {
         on_downstream_tls_handshake: vec![filter_state::value(ALPN, ALPN, &protocols)],
         ..Config::default()
-    };
+    }
+}
 
+fn manager(routed: Routed<'_>) -> HttpConnectionManager {
+    // The SNI selects the routes, as it has selected the policies. A header of the client must not.
     let service = mutation::set(
         capture::DESTINATION_HEADER,
         "%REQUESTED_SERVER_NAME%",
@@ -70,78 +100,33 @@ pub(super) fn chain(port: Option<&str>) -> FilterChain {
     );
 
     let scheme = mutation::set("x-forwarded-proto", "http", HeaderAppendAction::AddIfAbsent);
-    let checks = [peers::http_filter()]
-        .into_iter()
-        .chain(port.into_iter().flat_map(forwarded::http_filters));
 
-    let mut manager = HttpConnectionManager {
-        route_specifier: Some(http::rds(NAME)),
-        ..http::manager(
-            NAME,
-            vec![service, scheme],
-            checks.chain(rules::filters()).collect(),
-        )
-    };
-
-    if port.is_some() {
-        manager.access_log.push(audit_log(PEER));
+    let mut filters = vec![peers::http_filter()];
+    let mut access_log = Vec::new();
+    if let Routed::Port(sni) = routed {
+        filters.extend(forwarded::http_filters(sni));
+        access_log.push(audit_log(PEER));
     }
+    filters.extend(rules::filters());
 
-    let name = port.map_or_else(|| NAME.to_owned(), |port| format!("{NAME}/{port}"));
-    let own = vec![
-        filter_state::client_address(),
-        filter_state::set(&client),
-        listener::filter("envoy.filters.network.http_connection_manager", &manager),
-    ];
-
-    listener::tls_chain(
-        &name,
-        tls::sidecar(),
-        [peers::network_filters(), own].concat(),
-    )
+    HttpConnectionManager {
+        route_specifier: Some(http::rds(NAME)),
+        access_log,
+        ..http::manager(NAME, vec![service, scheme], filters)
+    }
 }
 
 /// A virtual host for each service port of the namespace, so that it exists before a client begins
 /// to use the waypoint.
 pub(super) fn routes(ir: &Ir, namespace: &Namespace, waypoint: &Waypoint) -> RouteConfiguration {
-    let view = ir.for_waypoints();
     let ports = of_namespace(ir, namespace)
         .map(|backend| &backend.id)
         .filter(|id| id.subset.is_none());
 
+    // With Istio's semantics, a port without its own filter chain must have no routes either.
     let hosts = ports
         .filter(|id| !waypoint.follows_istio || waypoint.routed.contains_key(*id))
-        .map(|id| {
-            let default = Routes {
-                hash: Some(HashKey::Client),
-                ..Routes::default()
-            };
-
-            let routes = if waypoint.follows_istio {
-                ir.own_routes(id)
-            } else {
-                view.routes().get(id).cloned()
-            };
-
-            let routes = routes.filter(|routes| !routes.are_for_others(id, view.client));
-            let routes = routes.as_deref().unwrap_or(&default);
-
-            let host = VirtualHost {
-                name: cluster_name(id),
-                domains: vec![service_name(id)],
-                routes: virtual_host::routes(
-                    id,
-                    routes,
-                    &cluster_name(id),
-                    cluster_name,
-                    view.client,
-                ),
-                metadata: Some(telemetry::service_metadata(&id.host())),
-                ..VirtualHost::default()
-            };
-
-            route::with_defaults(host, ir.route_behavior())
-        });
+        .map(|id| port_host(ir, waypoint, id));
 
     RouteConfiguration {
         name: NAME.to_owned(),
@@ -149,6 +134,32 @@ pub(super) fn routes(ir: &Ir, namespace: &Namespace, waypoint: &Waypoint) -> Rou
         virtual_hosts: hosts.collect(),
         ..capture::routes()
     }
+}
+
+fn port_host(ir: &Ir, waypoint: &Waypoint, id: &BackendId) -> VirtualHost {
+    let view = ir.for_waypoints();
+    let declared = if waypoint.follows_istio {
+        ir.own_routes(id)
+    } else {
+        view.routes().get(id).cloned()
+    };
+    let declared = declared.filter(|routes| !routes.are_for_others(id, view.client));
+
+    let default = Routes {
+        hash: Some(HashKey::Client),
+        ..Routes::default()
+    };
+    let routes = declared.as_deref().unwrap_or(&default);
+
+    let name = cluster_name(id);
+    let host = VirtualHost {
+        routes: virtual_host::routes(id, routes, &name, cluster_name, view.client),
+        name,
+        domains: vec![service_name(id)],
+        metadata: Some(telemetry::service_metadata(&id.host())),
+        ..VirtualHost::default()
+    };
+    route::with_defaults(host, ir.route_behavior())
 }
 
 /// The backends of these routes by the names of their clusters, with only the endpoints that the
@@ -160,6 +171,7 @@ pub(super) fn backends(
 ) -> impl Iterator<Item = (String, Backend)> {
     let view = ir.for_waypoints();
 
+    // The routes of a port can lead to Services of other namespaces.
     let mut foreign = BTreeSet::new();
     for routes in waypoint.routed.keys().filter_map(|id| ir.own_routes(id)) {
         let destinations = routes.backends_of(view.client).into_iter().flatten();

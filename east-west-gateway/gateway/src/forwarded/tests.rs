@@ -1,8 +1,10 @@
 use std::future::poll_fn;
+use std::time::Duration;
 
 use prometheus_client::registry::Registry;
 use tokio::time::timeout;
 
+use super::pending::SERVER_HANDSHAKE_SECONDS;
 use super::*;
 use crate::config::Limits;
 use crate::metrics::Metrics;
