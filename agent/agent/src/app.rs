@@ -1,37 +1,14 @@
 //! Assembles the agent from its parts. It serves the last known good view of the federation until
 //! it reaches a server.
 //!
-//! Reading order: `agent` (start) → `source` → `planner` → `federation` (join, publish, watch) →
-//! `kubernetes` → `leadership` and `replicas`.
+//! This module only opens the parts and connects them. Each duty has its own module in the crate.
+//!
+//! Reading order: `agent` (start) → `source` → `federation` (join, publish, watch) → `kubernetes`.
 
 mod agent;
-pub(crate) mod analysis;
-mod api_server;
-mod ca_files;
-mod cluster_dns;
-mod endpoint_lists;
 mod federation;
-mod gateway_hosts;
-mod global_hosts;
-pub(crate) mod health_checks;
-mod http_prober;
-mod import_budget;
-mod ingress;
 mod kubernetes;
-mod leadership;
-mod logins;
-mod measuring;
-mod mesh;
-mod notices;
-pub(crate) mod peer_health;
-mod planner;
-mod publish_states;
-mod replicas;
-mod sidecars;
 mod source;
-mod token_reviewer;
-mod trust_rollout;
-mod webhooks;
 
 use federation_kit::daemon::Process;
 use federation_kit::exit::Failure;

@@ -27,6 +27,7 @@ pub mod service;
 pub mod tls;
 mod tls_server;
 pub mod token_review;
+pub(crate) mod token_reviewer;
 
 pub use authorizer::CallRefusal;
 pub use gateways::{GatewayStatus, Gateways};

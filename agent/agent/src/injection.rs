@@ -1,7 +1,7 @@
 //! The admission webhooks: one adds sidecars to new pods, and one validates resources.
 //!
 //! Reading order: [`review`] and [`validation`] (request to response; pure) → [`certificate`] →
-//! [`registration`] → [`server`].
+//! [`registration`] → [`server`] → `webhooks` and `sidecars` (the tasks).
 
 mod body_budget;
 pub mod certificate;
@@ -9,4 +9,6 @@ mod connections;
 pub mod registration;
 pub mod review;
 pub mod server;
+pub(crate) mod sidecars;
 pub mod validation;
+pub(crate) mod webhooks;

@@ -5,7 +5,7 @@
 //! 1. A **source** reads the cluster's objects: [`source::files`] from a directory,
 //!    `agent_kubernetes::source` from the API server.
 //! 2. `agent-exports`, `agent-imports` and `agent-translate` combine them with the view of the
-//!    federation, which `federation-client` receives, into a **plan**: the IR. `app/planner.rs`
+//!    federation, which `federation-client` receives, into a **plan**: the IR. `planner`
 //!    computes it after every change.
 //! 3. The **outputs** apply the plan: [`control`] configures the gateways, `agent-xds` the Envoys,
 //!    and `agent-dns` resolves the imported services. On Kubernetes, `agent_kubernetes::apply`
@@ -16,25 +16,35 @@
 //! holds the CA of the cluster's trust domain ([`ca`]); it never receives the private key of a
 //! gateway.
 //!
-//! Reading order: [`config`] → [`app`] (start and planning) → [`source`] → [`federation`] (joining,
-//! publication) → [`control`] → [`load`] → [`ca`] → [`storage`] → [`status`] and [`metrics`] →
+//! Reading order: [`config`] → [`app`] (start) → [`source`] → `planner`, with `mesh`,
+//! `peer_health` and `health_checks` → [`federation`] (joining, publication)
+//! → [`control`] → [`load`] → [`ca`] → [`storage`] → [`status`] and [`metrics`] →
 //! [`commands`] (`check`, `coredns`, `capture`) → [`node_capture`] → [`jwks`] → [`replicas`].
 //!
 //! Tests: unit tests beside the modules; `tests/it` runs whole agents over real sockets.
 
+mod api_server;
 pub mod app;
 pub mod ca;
+mod cluster_dns;
 pub mod commands;
 pub mod config;
 pub mod control;
 pub mod federation;
+mod gateway_hosts;
+mod global_hosts;
+mod health_checks;
+mod http_prober;
 pub mod injection;
 pub mod jwks;
 pub mod load;
+mod mesh;
 pub mod metrics;
 mod name_server;
 pub mod node_capture;
+mod peer_health;
 pub mod peer_records;
+mod planner;
 pub mod replicas;
 mod report_limits;
 pub mod source;

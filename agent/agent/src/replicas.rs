@@ -6,17 +6,19 @@
 //! every change.
 //!
 //! Reading order: `observations` with `load_exchange` → [`follower`] → [`leader`] with
-//! [`followers`] → [`state_backup`] → `node_faults` → `spreading`.
+//! [`followers`] → [`state_backup`] → `node_faults` → `spreading` → `leadership` → `tasks`.
 
 pub mod follower;
 pub mod followers;
 pub mod leader;
+pub(crate) mod leadership;
 mod load_exchange;
 pub(crate) mod node_faults;
 mod observations;
 mod record_exchange;
 pub(crate) mod spreading;
 pub mod state_backup;
+pub(crate) mod tasks;
 #[cfg(test)]
 mod testing;
 

@@ -26,10 +26,10 @@ use tokio::time::Instant;
 
 use self::kubernetes::KubernetesStatus;
 use self::replica::ReplicaStatus;
-use crate::app::health_checks::HealthCheckResults;
 use crate::ca::ClusterTrust;
 use crate::control::Gateways;
 use crate::control::link_traffic::LinkTraffic;
+use crate::health_checks::HealthCheckResults;
 use crate::jwks::JwksFailures;
 use crate::load::Loads;
 use crate::metrics::loads::remote_ratio;

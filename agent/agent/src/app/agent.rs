@@ -26,14 +26,14 @@ use self::listeners::Listeners;
 use self::planning::PlannerParts;
 use self::shared::Shared;
 use self::trust::Rollout;
-use super::analysis::AnalysisTask;
-use super::federation::FederationTask;
-use super::kubernetes::KubernetesTasks;
-use super::measuring::Measuring;
-use super::replicas::ReplicaTasks;
-use super::source::Source;
+use crate::app::federation::FederationTask;
+use crate::app::kubernetes::KubernetesTasks;
+use crate::app::source::Source;
 use crate::ca::CaManager;
 use crate::config::Config;
+use crate::federation::measuring::Measuring;
+use crate::mesh::analysis::AnalysisTask;
+use crate::replicas::tasks::ReplicaTasks;
 use crate::status::StatusPage;
 use crate::storage::identity_mirror::IdentityMirror;
 
@@ -139,7 +139,7 @@ impl Agent {
             .into_planner(&shared, &self.status, &probes, kubernetes, process)
             .await?;
 
-        let rollout = Rollout::start(&planner.trust_rollout, &self.status, process);
+        let rollout = Rollout::start(&planner.outputs.trust_rollout, &self.status, process);
         let replicas = self.replicas.zip(updates.as_ref()).map(|(tasks, updates)| {
             let has_server = updates.view_confirmed.subscribe();
             tasks.start(rollout.trusted.clone(), has_server, process)
@@ -161,9 +161,9 @@ impl Agent {
         if let Some(replicas) = &replicas {
             planner.has_earlier_replica = replicas.has_earlier_release.clone();
         }
-        let publication = planner.publication.subscribe();
+        let publication = planner.publisher.publication.subscribe();
         let applied = AppliedRevisions {
-            view: planner.applied.subscribe(),
+            view: planner.outputs.applied.subscribe(),
             trust: confirmed_trust,
         };
         tasks.spawn("planner", planner.run(self.gates.view, drain.clone()));

@@ -21,14 +21,14 @@ use federation_model::{FailoverInputs, FederationView};
 use federation_trust::{BundleSet, CertificateIssuer, SharedBundles, SharedIdentity};
 use tokio::sync::{mpsc, watch};
 
-use super::kubernetes::FederationUpdates;
-use super::leadership::Leadership;
-use super::logins::ServerSigner;
-use super::publish_states;
+use crate::app::kubernetes::FederationUpdates;
 use crate::config::Config;
+use crate::federation::logins::ServerSigner;
+use crate::federation::publish_states;
 use crate::federation::{Membership, joining};
 use crate::load::Loads;
 use crate::metrics::Metrics;
+use crate::replicas::leadership::Leadership;
 use crate::storage::DataDir;
 
 /// The connection to the federation, not started yet.

@@ -13,7 +13,7 @@ use federation_kit::exit::{Exit, Failure, OrExit};
 use prometheus_client::registry::Registry;
 use tokio::sync::watch;
 
-use super::api_server::ApiServer;
+use crate::api_server::ApiServer;
 use crate::config::{Config, SourceConfig};
 use crate::source::SourceState;
 use crate::source::files::FilesSource;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::StatusPage;
-use crate::app::peer_health::{ClustersetClock, DISCONNECTED_AFTER};
+use crate::peer_health::{ClustersetClock, DISCONNECTED_AFTER};
 
 impl StatusPage {
     /// The view that the plan uses.

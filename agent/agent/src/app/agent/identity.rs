@@ -9,7 +9,7 @@ use federation_kit::backoff::Backoff;
 use federation_kit::exit::{Exit, Failure, OrExit, chain};
 use federation_model::FederationView;
 
-use crate::app::api_server::ApiServer;
+use crate::api_server::ApiServer;
 use crate::ca::CaManager;
 use crate::config::Config;
 use crate::replicas::state_backup::StateBackup;

@@ -5,12 +5,12 @@ use federation_kit::daemon::Process;
 use federation_kit::exit::Failure;
 
 use super::shared::Shared;
-use crate::app::analysis::MeshAnalysis;
-use crate::app::mesh::{self, Translations};
-use crate::app::planner::MeshPlanner;
-use crate::app::sidecars::SidecarTasks;
 use crate::app::source::KubernetesFeeds;
 use crate::control::LocalApi;
+use crate::injection::sidecars::SidecarTasks;
+use crate::mesh::analysis::MeshAnalysis;
+use crate::mesh::{self, Translations};
+use crate::planner::MeshPlanner;
 
 /// Each part is `None` if neither sidecars nor standalone Envoys are in the mesh.
 pub(super) struct MeshParts {

@@ -16,20 +16,21 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::shared::Shared;
-use crate::app::endpoint_lists::Capability;
-use crate::app::gateway_hosts::{GatewayHosts, HostResolver};
-use crate::app::global_hosts::GlobalHosts;
-use crate::app::health_checks::{self, HealthCheckResults};
-use crate::app::import_budget::ImportBudget;
-use crate::app::notices;
-use crate::app::peer_health::PeerHealthTracker;
-use crate::app::planner::{
-    KubernetesPlanner, LocalViewCache, MeshPlanner, Planner, ViewTracker, own_gateways,
-};
-use crate::app::trust_rollout::TrustRolloutTracker;
+use crate::ca::trust_rollout::TrustRolloutTracker;
 use crate::config::Config;
 use crate::control::probes::Probes;
+use crate::federation::notices;
 use crate::federation::publication::{self, GatewaySupport};
+use crate::gateway_hosts::{GatewayHosts, HostResolver};
+use crate::global_hosts::GlobalHosts;
+use crate::health_checks::{self, HealthCheckResults};
+use crate::peer_health::PeerHealthTracker;
+use crate::planner::capabilities::Capability;
+use crate::planner::import_budget::ImportBudget;
+use crate::planner::{
+    Exports, KubernetesPlanner, LocalViewCache, MeshPlanner, Outputs, Planner, Publisher,
+    ViewTracker, own_gateways,
+};
 use crate::source::SourceState;
 use crate::status::StatusPage;
 use crate::storage::export_settings;
@@ -146,39 +147,50 @@ impl PlannerParts {
         let handover = effective_view.effective.handover(&local);
         handover.add_to(&mut publication.registration);
 
-        Ok(Planner {
+        let exports = Exports {
+            views: local_views,
+            health_checks: status.health_checks.clone(),
+            keeps_connections,
+            saved,
+        };
+        let publisher = Publisher {
             config: Arc::clone(config),
             instance: shared.data.instance().clone(),
-            plan_config: Arc::new(self.plan_config),
-            planner: agent_imports::ImportPlanner::default(),
-            budget: self.budget,
-            publications: Memo::default(),
-            source: shared.source.clone(),
-            view: status.stored_view.clone(),
-            effective_view,
-            saved,
-            health_checks: status.health_checks.clone(),
-            local_views,
-            mesh,
-            peer_health: PeerHealthTracker::new(probes, &shared.loads, clock, self.failover_inputs)
-                .with_links(stored.links),
-            trust: shared.trust.clone(),
-            kubernetes,
-            gateway_hosts,
             ingress_hosts,
             lists_endpoints,
-            keeps_connections,
             knows_paths,
-            has_earlier_replica: watch::channel(false).1,
-            leadership: shared.leadership.clone(),
+            last: Memo::default(),
             publication: watch::Sender::new(Arc::new(publication)),
             local: self.local,
+        };
+        let outputs = Outputs {
             loads: shared.loads.clone(),
             dns: self.dns_table,
             data_plane: self.data_plane,
             issuer: Arc::clone(&shared.issuer),
             trust_rollout: TrustRolloutTracker::new(),
             applied: watch::Sender::new(Revision(0)),
+        };
+
+        Ok(Planner {
+            config: Arc::clone(config),
+            plan_config: Arc::new(self.plan_config),
+            source: shared.source.clone(),
+            view: status.stored_view.clone(),
+            trust: shared.trust.clone(),
+            peer_health: PeerHealthTracker::new(probes, &shared.loads, clock, self.failover_inputs)
+                .with_links(stored.links),
+            gateway_hosts,
+            leadership: shared.leadership.clone(),
+            has_earlier_replica: watch::channel(false).1,
+            effective_view,
+            exports,
+            budget: self.budget,
+            imports: agent_imports::ImportPlanner::default(),
+            mesh,
+            kubernetes,
+            publisher,
+            outputs,
             metrics: shared.metrics.clone(),
         })
     }

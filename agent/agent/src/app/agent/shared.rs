@@ -14,21 +14,21 @@ use prometheus_client::registry::Registry;
 use tokio::sync::watch;
 use tonic::transport::Channel;
 
-use crate::app::api_server::ApiServer;
-use crate::app::leadership::Leadership;
-use crate::app::mesh::MeshChannels;
-use crate::app::peer_health::ClustersetClock;
-use crate::app::replicas::{self, ReplicaTasks};
-use crate::app::sidecars::SidecarTasks;
-use crate::app::webhooks::WebhookTasks;
+use crate::api_server::ApiServer;
 use crate::ca::ClusterTrust;
 use crate::config::Config;
 use crate::control::{LocalApi, RequestLimits};
+use crate::injection::sidecars::SidecarTasks;
+use crate::injection::webhooks::WebhookTasks;
 use crate::jwks::JwksFailures;
 use crate::load::Loads;
+use crate::mesh::MeshChannels;
 use crate::metrics::Metrics;
+use crate::peer_health::ClustersetClock;
 use crate::replicas::DataPlane;
+use crate::replicas::leadership::Leadership;
 use crate::replicas::state_backup::StateBackup;
+use crate::replicas::tasks::{self, ReplicaTasks};
 use crate::source::SourceState;
 use crate::storage::DataDir;
 
@@ -136,7 +136,7 @@ impl Shared {
             rejected: local_api.xds_status().rejected_resources(),
             records: local_api.peer_records(),
         };
-        let parts = replicas::Parts {
+        let parts = tasks::Parts {
             config: config.clone(),
             api,
             data: Arc::clone(&self.data),

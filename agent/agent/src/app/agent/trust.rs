@@ -9,9 +9,9 @@ use federation_model::{CertificateKind, FederationView, Revision};
 use tokio::sync::watch;
 
 use super::shared::Shared;
-use crate::app::replicas::Replicas;
-use crate::app::trust_rollout::{ClusterConfirmation, RolloutWatcher, TrustRolloutTracker};
+use crate::ca::trust_rollout::{ClusterConfirmation, RolloutWatcher, TrustRolloutTracker};
 use crate::ca::{CaManager, CaReplication};
+use crate::replicas::tasks::Replicas;
 use crate::status::StatusPage;
 use crate::storage::identity_mirror::IdentityMirror;
 
