@@ -130,7 +130,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Clusters {
             command: Some(ClustersCommand::Remove { cluster, force }),
         } => print(
-            &clusters::remove_and_forget(&connection, &cluster, force).await?,
+            &clusters::removal::remove_and_forget(&connection, &cluster, force).await?,
             output,
         ),
         Verb::Clusters {

@@ -55,7 +55,7 @@ pub struct Cluster {
     pub withheld_from_gateways: ::prost::alloc::vec::Vec<WithheldFromGateway>,
     #[prost(message, repeated, tag = "11")]
     pub named_gateways: ::prost::alloc::vec::Vec<NamedGateway>,
-    /// Absent if its agent has an earlier release, which connects only directly.
+    /// Absent if its agent has a release before 0.3, which connects only directly.
     #[prost(message, optional, tag = "12")]
     pub connectivity: ::core::option::Option<Connectivity>,
     /// The drained services and zones. Set by the servers.
@@ -1144,7 +1144,7 @@ pub struct MeasuredLink {
     pub probes: u64,
     #[prost(uint64, tag = "7")]
     pub lost: u64,
-    /// The TCP traffic of all gateways with the other cluster within the last minute. All zero from earlier releases.
+    /// The TCP traffic of all gateways with the other cluster within the last minute. All zero from releases before 0.3.
     #[prost(uint64, tag = "8")]
     pub sent_bytes: u64,
     #[prost(uint64, tag = "9")]
@@ -1153,10 +1153,10 @@ pub struct MeasuredLink {
     pub sent_segments: u64,
     #[prost(uint64, tag = "11")]
     pub retransmitted_segments: u64,
-    /// The shortest recent round trip. Zero from earlier releases.
+    /// The shortest recent round trip. Zero from releases before 0.5.
     #[prost(uint32, tag = "12")]
     pub min_micros: u32,
-    /// The time since the last round trip. Absent from earlier releases.
+    /// The time since the last round trip. Absent from releases before 0.5.
     #[prost(uint32, optional, tag = "13")]
     pub age_millis: ::core::option::Option<u32>,
     /// Failed probes among the recent ones.
@@ -2894,6 +2894,9 @@ pub struct StatusResponse {
     pub slow_links: ::prost::alloc::vec::Vec<SlowLink>,
     #[prost(message, optional, tag = "42")]
     pub declaration: ::core::option::Option<DeclarationStatus>,
+    /// Whether the clusterset was created with a release before 0.4. Servers before 0.5 do not say so.
+    #[prost(bool, tag = "43")]
+    pub keeps_earlier_defaults: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DeclarationStatus {
@@ -4279,7 +4282,7 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("isthmus.federation.v1.Admin", "Drain"));
             self.inner.unary(req, path, codec).await
         }
-        /// Like Drain, with a scope and options. It is a separate call, because an earlier server would ignore them and drain the whole cluster.
+        /// Like Drain, with a scope and options. It is a separate call, because a server before 0.3 would ignore them and drain the whole cluster.
         pub async fn start_drain(
             &mut self,
             request: impl tonic::IntoRequest<super::StartDrainRequest>,
@@ -4755,7 +4758,7 @@ pub mod admin_server {
             &self,
             request: tonic::Request<super::DrainRequest>,
         ) -> std::result::Result<tonic::Response<super::DrainResponse>, tonic::Status>;
-        /// Like Drain, with a scope and options. It is a separate call, because an earlier server would ignore them and drain the whole cluster.
+        /// Like Drain, with a scope and options. It is a separate call, because a server before 0.3 would ignore them and drain the whole cluster.
         async fn start_drain(
             &self,
             request: tonic::Request<super::StartDrainRequest>,

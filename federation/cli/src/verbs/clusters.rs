@@ -1,18 +1,16 @@
 //! `clusters`: lists the clusters or removes one.
 
+pub(super) mod removal;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use federation_api::federation::RemoveClusterRequest;
-use federation_model::{Cluster, ClusterGrant, ClusterId, DrainScope, Lease};
+use federation_model::{Cluster, ClusterGrant, Lease};
 use serde::Serialize;
 
-use crate::arguments::ConnectionArgs;
 use crate::catalog::CatalogView;
 use crate::client::Client;
-use crate::confirmation::Confirmation;
 use crate::failure::Failure;
-use crate::home::Home;
 use crate::output::{Report, Table, format_age};
 
 /// The clusters of the clusterset.
@@ -82,92 +80,9 @@ pub struct ClusterRow {
     pub grant: ClusterGrant,
 }
 
-/// A removed cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Removed {
-    /// Name of the cluster.
-    pub cluster: String,
-    /// Revision that contains the removal.
-    pub revision: u64,
-}
-
 /// Reads the clusters.
 pub async fn fetch(client: &Client) -> Result<ClusterList, Failure> {
     Ok(report(&client.catalog(None).await?))
-}
-
-/// Runs `clusters remove`, which also removes the cluster from `--home`.
-pub(super) async fn remove_and_forget(
-    connection: &ConnectionArgs,
-    cluster: &ClusterId,
-    force: bool,
-) -> Result<Confirmation<Removed>, Failure> {
-    let client = Client::connect(connection).await?;
-    if !force && !is_unconnected(&client, cluster).await? {
-        let drains = client.drains().await?;
-        check_removal(
-            &CatalogView {
-                drains,
-                ..client.catalog(None).await?
-            },
-            cluster,
-        )?;
-    }
-    let removed = remove(&client, cluster).await?;
-
-    // `uninstall` needs the entry of a cluster with a server.
-    let home = Home::new(connection);
-    let is_saved = connection.servers.is_empty()
-        && home
-            .load()?
-            .clusters
-            .get(cluster)
-            .is_some_and(|it| it.server.is_none());
-    if is_saved {
-        home.update(|saved| saved.clusters.remove(cluster)).await?;
-    }
-
-    let revision = removed.revision;
-    Confirmation::wait(&client, removed, revision).await
-}
-
-/// Whether the agent has just stopped. Its lease lasts for some more seconds.
-async fn is_unconnected(client: &Client, cluster: &ClusterId) -> Result<bool, Failure> {
-    let status = client.call(client.admin.status()).await?;
-    Ok(status.unconnected_clusters.contains(&cluster.to_string()))
-}
-
-/// Fails if the cluster is connected, and the last target of a client.
-pub fn check_removal(catalog: &CatalogView, cluster: &ClusterId) -> Result<(), Failure> {
-    if !catalog
-        .view
-        .clusters
-        .get(cluster)
-        .is_some_and(|it| it.lease.is_held())
-    {
-        return Ok(());
-    }
-
-    let mut stranded = catalog.stranded_by(cluster, &DrainScope::Cluster);
-    stranded.retain(|it| it.client != *cluster);
-
-    super::drain::refuse_stranded(&stranded, &format!("the removal of {cluster}"))
-}
-
-/// Removes a cluster and everything that it published.
-pub async fn remove(client: &Client, cluster: &ClusterId) -> Result<Removed, Failure> {
-    let request = RemoveClusterRequest {
-        cluster: cluster.to_string(),
-    };
-    let revision = client
-        .call(client.admin.remove_cluster(&request))
-        .await?
-        .revision;
-
-    Ok(Removed {
-        cluster: request.cluster,
-        revision,
-    })
 }
 
 /// Creates the report from the whole catalog.
@@ -353,15 +268,5 @@ impl Report for ClusterList {
         }
 
         table.to_text()
-    }
-}
-
-impl Report for Removed {
-    fn to_text(&self) -> String {
-        let Self { cluster, .. } = self;
-        format!(
-            "cluster {cluster} removed; each cluster that applies this rejects its certificates and closes its connections\n\
-             To add it again, create a join token: isthmus token create --cluster {cluster}\n"
-        )
     }
 }

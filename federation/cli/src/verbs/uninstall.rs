@@ -308,7 +308,7 @@ async fn leave(
         && catalog.has_joined(name)
     {
         progress.step(format_args!("removing {name} from the clusterset"));
-        clusters::remove(&client, name).await?;
+        clusters::removal::remove(&client, name).await?;
     }
 
     let Some(id) = member else { return Ok(()) };

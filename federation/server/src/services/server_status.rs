@@ -33,7 +33,7 @@ pub(super) fn status(context: &Context) -> wire::StatusResponse {
             remaining_seconds,
         });
 
-    // Two lists, because an earlier CLI advises to remove the cluster of each entry in
+    // Two lists, because a CLI before 0.3 advises to remove the cluster of each entry in
     // `refused_agents`.
     let (refused_agents, refused_trust_domains) = context
         .recently_refused_agents()
@@ -92,6 +92,7 @@ pub(super) fn status(context: &Context) -> wire::StatusResponse {
             })
             .collect(),
         conflicting_services: to_u32(health.catalog.conflict_count()),
+        keeps_earlier_defaults: context.node.read(|state, _| !state.has_new_defaults()),
         disk_full: context.node.disk_status().borrow().low,
         proxy_problems: health.proxies.iter().cloned().map(Into::into).collect(),
         foreign_agents: history.foreign_agents.into_iter().collect(),
