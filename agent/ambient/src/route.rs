@@ -20,11 +20,11 @@ pub struct Route {
     /// The route for HTTP connections, if a waypoint replaces the local targets.
     pub http: Option<Arc<Self>>,
     /// Whether the local cluster is the active cluster of the service. A promotion of another
-    /// cluster then closes the connections. Since version 5; earlier node proxies ignore it.
+    /// cluster then closes the connections. Since version 5; node proxies before 0.5 ignore it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_active: bool,
-    /// Whether changes of a list of remote endpoints do not arrive at present. Earlier node proxies
-    /// ignore it.
+    /// Whether changes of a list of remote endpoints do not arrive at present. Node proxies before
+    /// 0.5 ignore it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_outdated_endpoints: bool,
     /// The east-west gateways of remote endpoints, by the placeholder address of their target.

@@ -36,7 +36,7 @@ pub struct EgressListener {
     #[serde(default)]
     pub sticky: bool,
     /// With `sticky`: how long a proxy remembers the target of an idle client. `None` if the agent
-    /// has an earlier release.
+    /// has a release before 0.4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub affinity_seconds: Option<NonZeroU32>,
     /// Targets by priority. A group is used only if no target of an earlier group is reachable.

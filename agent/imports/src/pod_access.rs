@@ -78,7 +78,7 @@ pub enum LocalPath {
 }
 
 impl PodAccess {
-    /// Only VIPs and gateways. The proxies of an earlier release do not know cluster IPs, and its
+    /// Only VIPs and gateways. The proxies of a release before 0.3 do not know cluster IPs, and its
     /// leader does not revert direct Services.
     #[must_use]
     pub fn for_earlier_release(self) -> Self {

@@ -91,7 +91,7 @@ pub(crate) fn remote(
         return Vec::new();
     };
 
-    // An earlier release rejects a server name with a tag.
+    // A release before 0.3 rejects a server name with a tag.
     let outbound_gateways = match (client, &cluster.connectivity) {
         (Client::WorkloadProxy, Some(_)) if !paths.is_empty() => context.outbound_gateways.as_ref(),
         _ => None,

@@ -45,7 +45,7 @@ const ADMIN_PORT: u16 = 15_000;
 /// Files for the ConfigMap with the CA certificates. Envoy reloads a file only if another file
 /// refers to it.
 ///
-/// `watched_directory` is for the Envoys of earlier releases. An Envoy that polls ignores it.
+/// `watched_directory` is for the Envoys of releases before 0.3. An Envoy that polls ignores it.
 pub fn secret_files() -> [(&'static str, String); 2] {
     let file = |name: &str, field: &str, value: Value| {
         let secret = json!({

@@ -39,7 +39,7 @@ const KNOWS_CLUSTER_IPS: &str = "2";
 pub enum Component {
     /// A replica of the agent.
     Replica,
-    /// An agent that ignores the Lease, as those of earlier releases do.
+    /// An agent that ignores the Lease, as those of releases before 0.2 do.
     SoleAgent,
     /// An east-west gateway.
     Gateway,
@@ -53,7 +53,8 @@ pub struct SystemPod {
     pub component: Component,
     /// Whether Services send traffic to it.
     pub is_ready: bool,
-    /// Whether it is an agent of an earlier release that serves proxies, also while it terminates.
+    /// Whether it is an agent of a release before 0.3 that serves proxies, also while it
+    /// terminates.
     pub knows_only_vips: bool,
     /// Its port `http`, once it has an address.
     pub admin: Option<SocketAddr>,

@@ -98,7 +98,7 @@ pub struct Destination {
     /// The name of a [`Subset`](crate::Subset) of the service; `None`: all endpoints.
     pub subset: Option<String>,
     /// The namespace of the route, which decides between the ServiceEntries for a host. `None` in
-    /// EnvoyFilters, and in resources that an earlier release has saved.
+    /// EnvoyFilters, and in resources that a release before 0.3 has saved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub route_namespace: Option<Namespace>,
 }

@@ -20,8 +20,8 @@ pub const MAX_NODE_ID: usize = 256;
 pub const MAX_INBOUND: usize = 64;
 /// The key of the settings in the node metadata.
 pub const METADATA_KEY: &str = "isthmus";
-/// The key of the flag for [`NodeInfo::has_telemetry`]. It is outside of the settings, where
-/// earlier agents would reject it.
+/// The key of the flag for [`NodeInfo::has_telemetry`]. It is outside of the settings, where agents
+/// before 0.2 would reject it.
 pub const TELEMETRY_KEY: &str = "isthmus_telemetry";
 /// The same for [`NodeInfo::keeps_client_address`].
 const ORIGINAL_SOURCE_KEY: &str = "isthmus_original_source";

@@ -31,7 +31,7 @@ pub struct CatalogView {
     /// The calls of each cluster's clients. Only commands that use them read them.
     pub demand: Demand,
     /// The drains of clusters, services and zones. Absent if they were not read, or if the servers
-    /// have an earlier release.
+    /// have a release before 0.3.
     pub drains: Option<Vec<ActiveDrain>>,
     /// Whether a simulated drain is no fence. Only simulations read it.
     pub drains_are_last_resort: bool,

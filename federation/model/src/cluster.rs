@@ -40,7 +40,7 @@ pub struct Cluster {
     /// The host names of its gateways.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub named_gateways: Vec<NamedGateway>,
-    /// Absent if its agent has an earlier release, which connects only directly.
+    /// Absent if its agent has a release before 0.3, which connects only directly.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connectivity: Option<Connectivity>,
     /// The lease of its agent.

@@ -93,7 +93,7 @@ impl Cluster {
             .map_or(&[], |it| &it.private_gateways)
     }
 
-    /// The gateways that `caller` dials; `None` if it cannot connect directly. Earlier releases
+    /// The gateways that `caller` dials; `None` if it cannot connect directly. Releases before 0.3
     /// know no private addresses.
     pub fn gateways_for(&self, caller: &Self) -> Option<&[Gateway]> {
         if caller.connectivity.is_some()

@@ -21,7 +21,7 @@ pub const MAX_LISTED_ENDPOINTS: usize = 1_000;
 /// Maximum number of labels of an endpoint.
 pub const MAX_ENDPOINT_LABELS: usize = 64;
 /// See [`EndpointClass::keeps_connections`]. Unlike a field, a label passes through servers of
-/// earlier releases.
+/// releases before 0.3.
 const KEEPS_CONNECTIONS_LABEL: &str = "isthmus.dev/keeps-connections";
 
 /// Identifies an endpoint within its export, as long as its pod exists.

@@ -60,7 +60,7 @@ impl NamedGateway {
     /// The addresses that this name had in an earlier registration.
     fn published_in(&self, last: &Cluster) -> BTreeSet<IpAddr> {
         if last.named_gateways.is_empty() {
-            // Earlier releases store only addresses.
+            // Releases before 0.3 store only addresses.
             let addresses = last.gateways.iter().map(|gateway| gateway.address);
             return addresses
                 .filter(|it| it.port() == self.port.get())

@@ -103,7 +103,7 @@ impl Certificates {
     }
 
     /// The next `caBundle` of a webhook. Only the leader removes certificates: while none leads, an
-    /// agent of an earlier release may serve with its own.
+    /// agent of a release before 0.2 may serve with its own.
     pub fn ca_bundle(&self, current: &str, is_leader: bool) -> String {
         let kept = if is_leader { "" } else { current };
         let missing = self

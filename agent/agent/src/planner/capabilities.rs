@@ -23,8 +23,8 @@ pub(crate) enum Capability {
     SelectsEndpoints,
     /// The idle HTTP/1.1 connections of Envoys stay open.
     KeepsConnections,
-    /// Clients can name the cluster in the SNI. Otherwise it publishes no connectivity, like an
-    /// earlier release.
+    /// Clients can name the cluster in the SNI. Otherwise it publishes no connectivity, like a
+    /// release before 0.3.
     KnowsPaths,
 }
 

@@ -43,7 +43,7 @@ impl LoadExchange {
         }
     }
 
-    /// Whether the peer has sent its demand. A replica of an earlier release never does.
+    /// Whether the peer has sent its demand. A replica of a release before 0.3 never does.
     pub(super) fn has_demand(&self) -> bool {
         self.received.is_some()
     }

@@ -24,8 +24,9 @@ pub const MARKER: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(127, 0, 0, 6), 
 /// The table that redirects connections.
 pub const TABLE: &str = "isthmus-ambient";
 
-/// The table that swaps addresses. It stays when the pod leaves the mesh, or when the proxy of an
-/// earlier release takes over: without it, a connection for the application would reach the client.
+/// The table that swaps addresses. It stays when the pod leaves the mesh, or when the proxy of a
+/// release before 0.4 takes over: without it, a connection for the application would reach the
+/// client.
 const SWAP_TABLE: &str = "isthmus-ambient-swap";
 
 /// Connections from before the rules are new to connection tracking too, and must not be
@@ -250,8 +251,8 @@ pub fn release() -> String {
 /// The rules of the node: the connections of its root processes to these addresses get the secret
 /// of the pod.
 ///
-/// The chain precedes kube-proxy, so it does not match connections to Services. The table of the
-/// previous release, which sets TTLs, has another name. So the probes of each pod pass while an
+/// The chain precedes kube-proxy, so it does not match connections to Services. The table of
+/// release 0.2, which sets TTLs, has another name. So the probes of each pod pass while an
 /// upgrade or a rollback replaces the rules of one pod after the other.
 pub fn mark_probes(pods: &BTreeMap<IpAddr, ProbeSecret>) -> String {
     let remove = remove_table("isthmus-probes");

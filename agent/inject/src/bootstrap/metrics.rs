@@ -23,7 +23,7 @@ pub(super) fn listener(targets: &[ScrapeTarget]) -> Value {
     let labels = json!({ "name": LABELS, "config_discovery": {
         "config_source": { "ads": {}, "resource_api_version": "V3" },
         "type_urls": [lua_type],
-        // An agent of an earlier release has no script.
+        // An agent of a release before 0.2 has no script.
         "default_config": { "@type": lua_type },
         "apply_default_config_without_warming": true,
     } });

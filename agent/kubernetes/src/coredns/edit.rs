@@ -2,8 +2,8 @@
 //! `remove_block(insert_block(text))` equals `text`.
 //!
 //! A server block for the zone is ours if it has the content of the stub zone, or follows our
-//! marker. Corefile migrations, as in `kubeadm upgrade`, drop comments. Earlier releases recognize
-//! only the markers.
+//! marker. Corefile migrations, as in `kubeadm upgrade`, drop comments. Releases before 0.3
+//! recognize only the markers.
 
 use std::net::Ipv4Addr;
 use std::ops::Range;

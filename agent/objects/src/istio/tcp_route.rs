@@ -37,7 +37,7 @@ struct Match {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub(super) enum TcpMatch {
-    /// All clients. An earlier release has saved only this form.
+    /// All clients. A release before 0.3 has saved only this form.
     Port(Option<NonZeroU16>),
     Clients(Option<NonZeroU16>, ClientMatch),
 }

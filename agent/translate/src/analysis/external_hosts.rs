@@ -10,7 +10,7 @@ use super::Checker;
 use crate::MeshSettings;
 
 /// The ServiceEntries whose `exportTo` includes namespaces that do not get them. Unlike
-/// [`super::check`], it also lists those without `exportTo`, which earlier releases gave to all
+/// [`super::check`], it also lists those without `exportTo`, which releases before 0.3 gave to all
 /// namespaces.
 pub fn narrowed_service_entries(objects: &LocalObjects, settings: &MeshSettings) -> Vec<Problem> {
     objects

@@ -37,7 +37,7 @@ pub(super) async fn follow(proxy: Arc<ProxyState>, channel: AgentChannel) {
 
     loop {
         match fetch_wanted(&proxy, agent.clone()).await {
-            // The agent is of an earlier release.
+            // The agent is of a release before 0.4.
             Err(status) if status.code() == Code::Unimplemented => return,
             Err(status) => tracing::debug!(%status, "cannot watch which records the agent needs"),
             Ok(()) => {}

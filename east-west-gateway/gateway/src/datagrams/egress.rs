@@ -282,7 +282,7 @@ async fn open(
 
     Ok(match opened {
         Opened::Stream(Ok(stream), server) => Some((Link::gateway(stream), Some(server))),
-        // Gateways of older releases do not forward datagrams.
+        // Gateways of releases before 0.3 do not forward datagrams.
         Opened::Stream(Err(_), _) | Opened::Single(..) => None,
     })
 }

@@ -151,7 +151,7 @@ fn parse_workload(text: &str) -> Option<String> {
     WorkloadId::new(None, namespace, name).qualified_name()
 }
 
-/// Names a connection that can move to another session. Gateways of earlier releases ignore it.
+/// Names a connection that can move to another session. Gateways of releases before 0.3 ignore it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct MoveToken(u64);
 

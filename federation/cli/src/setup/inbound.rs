@@ -191,7 +191,7 @@ fn announce(
     let TargetCluster { name, progress, .. } = target;
     let registered = catalog.view.clusters.get(name);
 
-    // Servers of earlier releases drop the connectivity of a cluster.
+    // Servers of releases before 0.3 drop the connectivity of a cluster.
     let is_current = |it: &&Cluster| it.connectivity.is_none() || it.has_no_inbound() != is_inbound;
     let Some(registered) = registered.filter(is_current) else {
         let next = format!("{} logs deployment/{AGENT}", target.cluster.kubectl_text());

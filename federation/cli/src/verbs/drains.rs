@@ -31,7 +31,7 @@ pub struct DrainRow {
     pub target: Drained,
     /// Current share of the normal traffic, in percent.
     pub percent: u8,
-    /// The share at the end. Unknown for gateways, and with servers of an earlier release.
+    /// The share at the end. Unknown for gateways, and with servers of a release before 0.3.
     pub target_percent: Option<u8>,
     /// When the traffic begins to return.
     pub expires_unix_millis: Option<u64>,

@@ -115,8 +115,8 @@ pub async fn fetch(
     })
 }
 
-/// The routes as the pod sees them. An agent that does not know the pod, or has an earlier release,
-/// gets its namespace and labels.
+/// The routes as the pod sees them. An agent that does not know the pod, or has a release before
+/// 0.3, gets its namespace and labels.
 async fn routes_page(
     agent: &Agent<'_>,
     service: &ServiceId,

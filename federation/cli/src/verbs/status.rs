@@ -157,7 +157,7 @@ pub async fn fetch(client: &Client) -> Result<Status, Failure> {
 
 /// Compares the clock of this machine with a status that has just arrived.
 fn add_own_clock(status: &mut StatusResponse) {
-    // Servers of earlier releases do not send their time.
+    // Servers of releases before 0.4 do not send their time.
     if let Some(reported) = status.time.take() {
         let offset_ms =
             UnixMillis::of(SystemTime::now()).offset_from(UnixMillis(status.now_unix_millis));

@@ -128,7 +128,7 @@ fn stop_for_resources(mut upgraded: Upgraded, output: Format) -> Result<(), Fail
     ))
 }
 
-/// Gives the clusters of an earlier release their encrypted copy of the CA.
+/// Gives the clusters of a release before 0.4 their encrypted copy of the CA.
 async fn seal_ca(home: &Home, selected: &[Cluster]) -> Result<(), Failure> {
     let saved = home.load()?;
     let is_saved = |cluster: &&Cluster| {

@@ -27,7 +27,7 @@ pub struct Origin {
     pub via: Option<ClusterId>,
 }
 
-/// Earlier releases read only the name.
+/// Releases before 0.4 read only the name.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 enum StoredOperator {

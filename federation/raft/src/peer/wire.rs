@@ -130,7 +130,7 @@ pub(crate) struct ServerInfo {
     /// The commands that it knows, see `COMMAND_SET`. Zero from earlier versions.
     #[serde(default)]
     pub(crate) command_set: u32,
-    /// The default from earlier versions, which therefore agree to every election.
+    /// The default from releases before 0.3, which therefore agree to every election.
     #[serde(default)]
     pub(crate) view: GroupView,
 }

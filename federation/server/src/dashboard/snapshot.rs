@@ -232,7 +232,7 @@ impl DashboardSnapshot {
             .of(cluster)
             .map(|measurements| measurements.version.clone());
 
-        // Agents of earlier releases send no measurements.
+        // Agents of releases before 0.2 send no measurements.
         measured.or_else(|| {
             self.reports
                 .get(cluster)

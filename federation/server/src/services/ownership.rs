@@ -2,8 +2,8 @@
 //! agents.
 //!
 //! Until such a cluster has an owner, the instance id of its session identifies its agent. Servers
-//! check the id before they propose a registration, because servers of earlier releases apply the
-//! same log entries and must reach the same state.
+//! check the id before they propose a registration, because servers of releases before 0.4 apply
+//! the same log entries and must reach the same state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};

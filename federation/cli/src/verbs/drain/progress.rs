@@ -190,7 +190,7 @@ impl<'a> Progress<'a> {
     }
 
     /// Fails if the entry ends the request. Unlike `Drains`, the audit log also covers gateways and
-    /// servers of earlier releases.
+    /// servers of releases before 0.3.
     fn read(&mut self, entry: &AuditEntry) -> Result<(), Failure> {
         self.audit_position = entry.number;
         let subject = self.request.subject();

@@ -41,7 +41,7 @@ impl Request {
         }
     }
 
-    /// Whether it needs the call `StartDrain`, which servers of earlier releases lack.
+    /// Whether it needs the call `StartDrain`, which servers of releases before 0.3 lack.
     pub fn needs_start_drain(&self) -> bool {
         self.scope != DrainScope::Cluster || !self.options.is_default() || self.is_fence.is_some()
     }

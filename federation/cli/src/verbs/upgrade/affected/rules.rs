@@ -63,8 +63,8 @@ pub(super) fn is_reported(problem: &Problem, state: &ClusterState, status: &Agen
     })
 }
 
-/// Earlier releases applied the policies of other clusters also beyond the endpoints of the export:
-/// to the whole namespace of a Service without a selector, and from a root namespace to all
+/// Releases before 0.3 applied the policies of other clusters also beyond the endpoints of the
+/// export: to the whole namespace of a Service without a selector, and from a root namespace to all
 /// namespaces.
 fn narrowed_shared_policies(state: &ClusterState) -> Vec<Problem> {
     let mut problems = Vec::new();
