@@ -1,4 +1,4 @@
-# A tag such as v0.4.0 pushes and signs the image and the chart, deploys the manual, and attaches the other files to a draft release.
+# A tag such as v0.5.0 pushes and signs the image and the chart, deploys the manual, and attaches the other files to a draft release.
 # Nothing is published unless all parts of verify.yaml pass on the tag.
 # A maintainer publishes the draft. The repository needs the variable REGISTRY, the host of GitHub's container registry, and GitHub Pages.
 # By default, the environment github-pages allows only the default branch, so add a deployment rule for the tags v*.

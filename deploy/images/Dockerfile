@@ -1,6 +1,6 @@
 # One image with all binaries, built from source; the command of a pod selects one. In the root of the repository:
 #
-#   docker build --file deploy/images/Dockerfile --tag isthmus:0.4.0 .
+#   docker build --file deploy/images/Dockerfile --tag isthmus:0.5.0 .
 ARG BUILDER=docker.io/library/rust:1.95-bookworm
 FROM ${BUILDER} AS tools
 # The init container of sidecars redirects connections with nft. Python installs the cross compiler for `build.sh --platform`.

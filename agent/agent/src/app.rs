@@ -94,7 +94,7 @@ On Kubernetes, instead of [source] and [[gateways]]:
 
   [sidecars]                               # sidecars for pods
   proxy_image = "envoyproxy/envoy:distroless-v1.40.0"
-  capture_image = "isthmus:0.4.0"          # contains nft
+  capture_image = "isthmus:0.5.0"          # contains nft
   outbound_traffic_policy = "ALLOW_ANY"    # REGISTRY_ONLY: they connect only to Services and pods of the mesh
   webhook = "0.0.0.0:15017"                # adds them to new pods
 

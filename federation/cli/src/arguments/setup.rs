@@ -31,7 +31,7 @@ Examples:
 const UPGRADE_EXAMPLES: &str = "\
 Examples:
   isthmus upgrade
-  isthmus upgrade --context east --context west --set image.tag=0.4.0
+  isthmus upgrade --context east --context west --set image.tag=0.5.0
   isthmus upgrade --context shop --set 'connectivity.relays={east,south}'";
 
 const UNINSTALL_EXAMPLES: &str = "\
