@@ -40,9 +40,8 @@ for crate in $crates; do
 
     # These tests start the binaries of other crates.
     case $crate in
-    agent-agent) "$MAKE" --no-print-directory lab-programs envoy namespace-tools ;;
+    agent-agent | east-west-gateway-node) "$MAKE" --no-print-directory lab-programs envoy namespace-tools ;;
     agent-golden) "$MAKE" --no-print-directory envoy namespace-tools ;;
-    east-west-gateway-node) "$MAKE" --no-print-directory namespace-tools ;;
     esac
 done
 

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use agent_data_plane::{EgressListener, Target};
-use agent_ir::waypoint::{Waypoint, service_name};
+use agent_ir::waypoint::{Waypoint, WaypointBehavior, service_name};
 use agent_ir::{Backend, BackendId, Endpoint, PortEndpoints, Priority, Topology};
 use federation_model::{AppProtocol, ClusterId, ServiceId};
 use serde::{Deserialize, Serialize};
@@ -91,7 +91,9 @@ fn through(
     local: &ClusterId,
 ) -> PortEndpoints {
     let count = u32::try_from(waypoint.endpoints.len()).unwrap_or(u32::MAX);
-    let is_replaced = |endpoint: &Endpoint| waypoint.follows_istio || endpoint.cluster == *local;
+    let is_replaced = |endpoint: &Endpoint| {
+        waypoint.behavior == WaypointBehavior::Istio || endpoint.cluster == *local
+    };
     let priorities = Arc::make_mut(&mut port.priorities);
     if priorities.is_empty() {
         priorities.push(Priority::default());

@@ -38,14 +38,22 @@ pub struct Waypoint {
     pub pods: BTreeMap<String, Arc<Workload>>,
     /// The addresses of these pods.
     pub addresses: BTreeSet<IpAddr>,
-    /// Whether it has Istio's class and semantics. Its routes then also lead to other pods and
-    /// clusters.
-    pub follows_istio: bool,
-    /// If it does: the ports of the Services that use it, each with the class of the policies that
-    /// precede its routes.
+    pub behavior: WaypointBehavior,
+    /// With Istio's behavior: the ports of the Services that use it, each with the class of the
+    /// policies that precede its routes.
     pub routed: BTreeMap<BackendId, WorkloadClass>,
-    /// If it does: its identity in each trust domain that is an alias of the local one.
+    /// With Istio's behavior: its identity in each trust domain that is an alias of the local one.
     pub equals: Vec<SpiffeId>,
+}
+
+/// Where the routes of a waypoint may lead.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WaypointBehavior {
+    /// Only to the pods that use the waypoint. Their node proxies trust it to name the client.
+    Isthmus,
+    /// Also to other pods and clusters, which see the waypoint as the client. It needs Istio's
+    /// GatewayClass and semantics.
+    Istio,
 }
 
 /// The types of the records about the client in the PROXY header of a node proxy. A record without
@@ -159,7 +167,9 @@ impl Ir {
         }
 
         let waypoint = self.waypoint(local.first()?.workload.as_ref()?)?;
-        if !waypoint.follows_istio && local.iter().all(|endpoint| waypoint.serves(endpoint)) {
+        if waypoint.behavior == WaypointBehavior::Isthmus
+            && local.iter().all(|endpoint| waypoint.serves(endpoint))
+        {
             Some(waypoint)
         } else {
             None
@@ -259,8 +269,11 @@ impl Ir {
         });
 
         backend.policy.tls = None;
-        backend.spans_clusters &= waypoint.follows_istio;
-        backend.has_gateway_target &= !waypoint.follows_istio;
+        match waypoint.behavior {
+            WaypointBehavior::Isthmus => backend.spans_clusters = false,
+            WaypointBehavior::Istio => backend.has_gateway_target = false,
+        }
+
         backend
     }
 
@@ -268,7 +281,7 @@ impl Ir {
     /// node proxy checks this for each client itself, but only by identities.
     fn can_route(&self, waypoint: &Waypoint, backend: &Backend, endpoint: &Endpoint) -> bool {
         if endpoint.cluster != self.trust().cluster {
-            return waypoint.follows_istio
+            return waypoint.behavior == WaypointBehavior::Istio
                 && endpoint
                     .remote
                     .as_ref()
@@ -282,7 +295,7 @@ impl Ir {
             return false;
         };
 
-        if !waypoint.follows_istio
+        if waypoint.behavior == WaypointBehavior::Isthmus
             || pod.mode == DataPlaneMode::Gateway
             || backend.policy.origination().is_some()
         {

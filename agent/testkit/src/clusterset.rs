@@ -1,12 +1,13 @@
 //! Builds the clusterset's part of the IR: trust domains, imports and their endpoints.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use agent_data_plane::{ExpectedPeer, ServicePortId, Trust, Via};
+use agent_data_plane::client_rules::ClientRules;
+use agent_data_plane::{ExpectedPeer, ExportedPort, ServicePortId, Trust, Via};
 use agent_ir::{Clusterset, Endpoint, ImportedPort, PortEndpoints, Priority};
-use federation_model::AppProtocol;
+use federation_model::{AppProtocol, ExportScope};
 use federation_testkit::ca::{Ca, trust_domain};
 use federation_trust::infra;
 
@@ -30,6 +31,21 @@ pub fn port(service: &str, port: u16) -> ServicePortId {
     ServicePortId {
         service: service.parse().unwrap(),
         port: port.try_into().unwrap(),
+    }
+}
+
+/// An export for all clusters, whose pods have sidecars.
+pub fn exported_route() -> ExportedPort {
+    ExportedPort {
+        scope: ExportScope::All,
+        end_to_end: true,
+        endpoints: Arc::default(),
+        sticky: false,
+        affinity_seconds: None,
+        subsets: BTreeMap::new(),
+        clients: ClientRules::default(),
+        proxy_protocol: false,
+        traits: Default::default(),
     }
 }
 

@@ -5,8 +5,7 @@
 //! (rules and listeners of a pod) → `outbound` → `session` → `inbound` → `late_detection` →
 //! `application` → `connection` → `refusals` → `traffic`. `ownership` coordinates two processes
 //! during an upgrade. `self_test`, `setup`, `cni` and `probes` prepare the node. On a virtual machine,
-//! `machine` replaces the reconciler. The tests are in `agent/agent/tests/it/ambient` and
-//! `multi-cluster-e2e/pods/ambient`.
+//! `machine` replaces the reconciler.
 
 mod agent;
 mod app;

@@ -15,18 +15,14 @@ mod matrix;
 mod standalone;
 mod tokens;
 
+use agent_testkit::clusterset::{exported_route, port};
+use agent_testkit::resources::service;
+use agent_testkit::routes_page::RoutesPage;
 use federation_testkit::namespace::with_connection_tracking;
-use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use agent_data_plane::ExportedPort;
-use agent_data_plane::client_rules::ClientRules;
-use agent_testkit::clusterset::port;
-use agent_testkit::resources::service;
-use agent_testkit::routes_page::RoutesPage;
-use federation_model::ExportScope;
 use federation_testkit::addresses::unused_address;
 use federation_testkit::ca::{Ca, bundles};
 use federation_testkit::{DEADLINE, eventually};
@@ -83,21 +79,6 @@ async fn respond(
                 return Ok(text);
             }
         }
-    }
-}
-
-/// An export for all clusters, whose pods have sidecars.
-pub fn exported_route() -> ExportedPort {
-    ExportedPort {
-        scope: ExportScope::All,
-        end_to_end: true,
-        endpoints: Arc::default(),
-        sticky: false,
-        affinity_seconds: None,
-        subsets: BTreeMap::new(),
-        clients: ClientRules::default(),
-        proxy_protocol: false,
-        traits: Default::default(),
     }
 }
 

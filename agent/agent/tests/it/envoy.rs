@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use agent_harness::LocalApiServer;
 use agent_ir::Clusterset;
 use agent_testkit::clusterset::{config, egress, gateway_target, plain_target, port};
 use agent_testkit::envoy::Envoy;
@@ -21,7 +22,7 @@ use tokio::net::TcpStream;
 use crate::support::peers::{
     ReceivedCall, closed_address, raw_server, remote_gateway, start_backend,
 };
-use crate::support::{LocalApiServer, workload};
+use crate::support::workload;
 
 const ALL_TYPES: [&str; 5] = ["cds", "eds", "lds", "rds", "sds"];
 

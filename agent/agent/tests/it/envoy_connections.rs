@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use agent_harness::LocalApiServer;
 use agent_ir::{Clusterset, ImportedPort, PortEndpoints};
 use agent_testkit::clusterset::{config, egress, gateway_target, plain_target, port};
 use agent_testkit::envoy::Envoy;
@@ -25,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::support::backend::{Backend, start_link};
 use crate::support::peers::{closed_address, raw_server, remote_gateway};
-use crate::support::{LocalApiServer, workload};
+use crate::support::workload;
 
 /// The response of a gateway that reached no endpoint.
 const UNREACHED: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\nisthmus-unreached: unreachable\r\n\

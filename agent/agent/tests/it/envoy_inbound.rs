@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use agent_data_plane::client_rules::ClientRules;
 use agent_data_plane::{ExportedPort, ServicePortId};
+use agent_harness::LocalApiServer;
 use agent_testkit::clusterset::{config, port};
 use agent_xds::bootstrap::XdsProtocol;
 use agent_xds::{Inbound, NodeMeta};
@@ -22,7 +23,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use crate::access::greeting::greeting_server;
 use crate::support::backend::Backend;
 use crate::support::peers::{mtls_connect, mtls_get, start_backend};
-use crate::support::{LocalApiServer, workload};
+use crate::support::workload;
 
 fn ok(body: &str) -> (u16, String) {
     (200, body.to_owned())

@@ -8,6 +8,7 @@ use agent_api::gateway::gateway_control_client::GatewayControlClient;
 use agent_api::gateway::{IssueRequest, ReportRequest, WatchRequest};
 use agent_api::gateway_config::patch;
 use agent_data_plane::GatewayConfig;
+use agent_harness::LocalApiServer;
 use agent_ir::{Clusterset, GatewayEncoder};
 use agent_testkit::clusterset::{config, egress, gateway_target, port};
 use federation_kit::grpc::connect_local;
@@ -17,8 +18,6 @@ use federation_testkit::within_deadline;
 use federation_trust::{Identity, PrivateKey};
 use tonic::Code;
 use tonic::transport::Channel;
-
-use crate::support::LocalApiServer;
 
 fn client(agent: &LocalApiServer) -> GatewayControlClient<Channel> {
     GatewayControlClient::new(connect_local(&agent.address))

@@ -2,6 +2,7 @@
 
 use agent_api::gateway::gateway_control_client::GatewayControlClient;
 use agent_api::gateway::{IssueRequest, ReportRequest, WatchRequest};
+use agent_harness::tls_api::{ANY, TlsServer, start};
 use agent_testkit::clusterset::config;
 use federation_kit::grpc::AUTHENTICATION_TIMEOUT;
 use federation_testkit::ca::Ca;
@@ -14,8 +15,6 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
-
-use crate::support::tls_api::{ANY, TlsServer, start};
 
 /// A client that accepts only agents with a certificate of this CA.
 fn client(agent: &TlsServer, trusted: &Ca) -> GatewayControlClient<Channel> {

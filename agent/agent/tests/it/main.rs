@@ -13,7 +13,6 @@
 mod access;
 mod agent_on_kubernetes;
 mod agent_with_files;
-mod ambient;
 mod envoy;
 mod envoy_connections;
 mod envoy_inbound;

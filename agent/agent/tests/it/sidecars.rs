@@ -4,6 +4,7 @@ use agent_envoy_api::envoy::service::discovery::v3::aggregated_discovery_service
 use agent_envoy_api::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse,
 };
+use agent_harness::tls_api::{ANY, TlsServer, start};
 use agent_testkit::clusterset::config;
 use agent_testkit::resources::{pod, publish, resource, service};
 use agent_xds::ResourceType;
@@ -15,7 +16,6 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Status, Streaming};
 
-use crate::support::tls_api::{ANY, TlsServer, start};
 use crate::xds::{node_with, text};
 
 /// The stream of a sidecar whose node claims to be the service account `admin` of `prod`.

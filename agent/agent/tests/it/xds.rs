@@ -8,6 +8,7 @@ use agent_envoy_api::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, DiscoveryRequest,
 };
 use agent_envoy_api::google::rpc::Status as ErrorDetail;
+use agent_harness::LocalApiServer;
 use agent_ir::Clusterset;
 use agent_testkit::clusterset::{config, egress, plain_target, port};
 use agent_xds::ResourceType;
@@ -21,8 +22,6 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
-
-use crate::support::LocalApiServer;
 
 fn client(agent: &LocalApiServer) -> AggregatedDiscoveryServiceClient<Channel> {
     AggregatedDiscoveryServiceClient::new(connect_local(&agent.address))

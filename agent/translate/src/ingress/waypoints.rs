@@ -3,24 +3,28 @@
 use agent_inject::ambient::WAYPOINT_CLASSES;
 use agent_inject::gateway::resource_name;
 use agent_ir::GatewayMembers;
+use agent_ir::waypoint::WaypointBehavior;
 use agent_objects::{Gateway, LocalObjects};
 use agent_policy::Semantics;
 
 use super::Ingresses;
 
-/// Whether a Gateway is a waypoint with Istio's behavior.
-pub(crate) fn follows_istio(gateway: &Gateway, semantics: Semantics) -> bool {
-    let [_, of_istio] = WAYPOINT_CLASSES;
-    semantics.gateways().emulates_istio_classes && gateway.spec.gateway_class_name == of_istio
+pub(crate) fn waypoint_behavior(gateway: &Gateway, semantics: Semantics) -> WaypointBehavior {
+    let [_, istio_class] = WAYPOINT_CLASSES;
+    if semantics.gateways().emulates_istio_classes && gateway.spec.gateway_class_name == istio_class
+    {
+        WaypointBehavior::Istio
+    } else {
+        WaypointBehavior::Isthmus
+    }
 }
 
 /// The name of the Deployment, the Service and the ServiceAccount of a waypoint. Policies for Istio
 /// rely on the name of the Gateway.
-pub(crate) fn deployment_name(gateway: &str, follows_istio: bool) -> String {
-    if follows_istio {
-        resource_name(&format!("app={gateway}"))
-    } else {
-        resource_name(gateway)
+pub(crate) fn deployment_name(gateway: &str, behavior: WaypointBehavior) -> String {
+    match behavior {
+        WaypointBehavior::Isthmus => resource_name(gateway),
+        WaypointBehavior::Istio => resource_name(&format!("app={gateway}")),
     }
 }
 
@@ -29,13 +33,13 @@ pub(super) fn rename(objects: &LocalObjects, semantics: Semantics, planned: &mut
     for (key, _) in objects
         .gateways
         .iter()
-        .filter(|(_, gateway)| follows_istio(gateway, semantics))
+        .filter(|(_, gateway)| waypoint_behavior(gateway, semantics) == WaypointBehavior::Istio)
     {
         let Some(gateway) = planned.gateways.get_mut(key) else {
             continue;
         };
 
-        let name = deployment_name(&key.name, true);
+        let name = deployment_name(&key.name, WaypointBehavior::Istio);
         gateway.members = GatewayMembers::Account(format!("{}/{name}", key.namespace));
         if let Some(pods) = &mut gateway.pods {
             pods.deployment.clone_from(&name);

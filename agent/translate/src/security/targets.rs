@@ -5,7 +5,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use agent_ir::memo::{Derived, KeySet, Memo, is_new};
-use agent_ir::waypoint::Waypoints;
+use agent_ir::waypoint::{WaypointBehavior, Waypoints};
 use agent_ir::{DataPlaneMode, Workloads, WorkloadsByKey};
 use agent_policy::{ByNamespace, NamespaceTargets, SecurityPolicies, Selective, TargetService};
 use federation_model::{Namespace, ServiceId, SharedMap};
@@ -23,7 +23,7 @@ pub(super) type Targets = BTreeMap<Namespace, NamespaceTargets>;
 struct WaypointIdentity {
     /// The path of its SPIFFE id.
     path: String,
-    follows_istio: bool,
+    behavior: WaypointBehavior,
 }
 
 type Identities = SharedMap<(Namespace, String), WaypointIdentity>;
@@ -66,7 +66,7 @@ impl TargetTable {
         let waypoints = self.waypoints.update(waypoints, |key, waypoint| {
             let identity = WaypointIdentity {
                 path: waypoint.id.path().to_owned(),
-                follows_istio: waypoint.follows_istio,
+                behavior: waypoint.behavior,
             };
             [(key.clone(), identity)]
         });
@@ -111,7 +111,7 @@ fn target_service(
 ) -> Option<TargetService> {
     let waypoint = mesh.service_waypoints.get(id).filter(|name| {
         let waypoint = waypoints.get(&(id.namespace.clone(), String::clone(name)));
-        waypoint.is_some_and(|it| it.follows_istio)
+        waypoint.is_some_and(|it| it.behavior == WaypointBehavior::Istio)
     });
 
     if waypoint.is_none() && !named.contains(id) {
@@ -141,7 +141,10 @@ fn by_namespace(
     let ingress_gateways = Arc::new(BTreeSet::from_iter(ingress_gateways.cloned()));
 
     let mut all = Targets::new();
-    for ((namespace, name), waypoint) in waypoints.iter().filter(|(_, it)| it.follows_istio) {
+    for ((namespace, name), waypoint) in waypoints
+        .iter()
+        .filter(|(_, it)| it.behavior == WaypointBehavior::Istio)
+    {
         let targets = all.entry(namespace.clone()).or_default();
         targets
             .waypoints

@@ -5,19 +5,19 @@ use std::sync::Arc;
 
 use agent_inject::gateway::{GATEWAY_LABEL, label_value};
 use agent_ir::memo::{Memo, is_new};
-use agent_ir::waypoint::{Waypoint, Waypoints};
+use agent_ir::waypoint::{Waypoint, WaypointBehavior, Waypoints};
 use agent_ir::{BackendId, Catalog, DataPlaneMode, Workload, WorkloadClass};
 use agent_objects::LocalObjects;
 use agent_policy::{RoutedPort, USE_WAYPOINT};
 use federation_model::{AppProtocol, Namespace, ServiceId, SharedMap, SpiffeId, TrustDomain};
 
 use crate::MeshSettings;
-use crate::ingress::waypoints::{deployment_name, follows_istio};
+use crate::ingress::waypoints::{deployment_name, waypoint_behavior};
 use crate::ingress::{is_waypoint, owned_gateways};
 use crate::translator::Context;
 
 /// The names of the waypoints of each namespace, each with whether it follows Istio.
-type Declared = BTreeMap<Namespace, Vec<(Arc<str>, bool)>>;
+type Declared = BTreeMap<Namespace, Vec<(Arc<str>, WaypointBehavior)>>;
 
 /// What all waypoints depend on.
 type Basis = (
@@ -73,7 +73,7 @@ fn declared(objects: &LocalObjects, settings: &MeshSettings) -> Declared {
         if let Ok(namespace) = key.namespace.parse() {
             let waypoint = (
                 Arc::clone(&key.name),
-                follows_istio(gateway, settings.semantics),
+                waypoint_behavior(gateway, settings.semantics),
             );
             declared.entry(namespace).or_default().push(waypoint);
         }
@@ -83,14 +83,21 @@ fn declared(objects: &LocalObjects, settings: &MeshSettings) -> Declared {
 
 impl Context<'_> {
     /// The waypoints of one namespace.
-    fn waypoints(&self, namespace: &Namespace, names: &[(Arc<str>, bool)]) -> Waypoints {
+    fn waypoints(
+        &self,
+        namespace: &Namespace,
+        names: &[(Arc<str>, WaypointBehavior)],
+    ) -> Waypoints {
         let mut waypoints = BTreeMap::new();
-        for (name, follows_istio) in names {
-            let waypoint = self.waypoint(namespace, name, *follows_istio);
+        for (name, behavior) in names {
+            let waypoint = self.waypoint(namespace, name, *behavior);
             waypoints.extend(waypoint.map(|it| ((namespace.clone(), name.to_string()), it)));
         }
 
-        if waypoints.values().any(|waypoint| waypoint.follows_istio) {
+        if waypoints
+            .values()
+            .any(|waypoint| waypoint.behavior == WaypointBehavior::Istio)
+        {
             let services = self
                 .mesh
                 .service_waypoints
@@ -121,8 +128,8 @@ impl Context<'_> {
         };
 
         let waypoint = waypoints.get_mut(&(service.namespace.clone(), name.clone()));
-        if let Some(waypoint) =
-            waypoint.filter(|waypoint| waypoint.follows_istio && id.address.is_some())
+        if let Some(waypoint) = waypoint
+            .filter(|waypoint| waypoint.behavior == WaypointBehavior::Istio && id.address.is_some())
         {
             let port = RoutedPort {
                 service: service.name.to_string(),
@@ -133,8 +140,13 @@ impl Context<'_> {
         }
     }
 
-    fn waypoint(&self, namespace: &Namespace, name: &str, follows_istio: bool) -> Option<Waypoint> {
-        let deployment = deployment_name(name, follows_istio);
+    fn waypoint(
+        &self,
+        namespace: &Namespace,
+        name: &str,
+        behavior: WaypointBehavior,
+    ) -> Option<Waypoint> {
+        let deployment = deployment_name(name, behavior);
         let id =
             SpiffeId::workload(&self.clusterset.trust.trust_domain, namespace, &deployment).ok()?;
 
@@ -144,7 +156,7 @@ impl Context<'_> {
             pod.mode == DataPlaneMode::Gateway
                 && pod.labels.get(GATEWAY_LABEL) == Some(&label_value(name))
         };
-        if follows_istio
+        if behavior == WaypointBehavior::Istio
             && self
                 .workloads
                 .in_namespace(namespace)
@@ -171,7 +183,7 @@ impl Context<'_> {
             .aliases
             .0
             .iter()
-            .filter(|alias| follows_istio && *alias != id.trust_domain());
+            .filter(|alias| behavior == WaypointBehavior::Istio && *alias != id.trust_domain());
 
         let equals = aliases
             .filter_map(|alias| SpiffeId::workload(alias, namespace, &deployment).ok())
@@ -189,7 +201,7 @@ impl Context<'_> {
             pods: pods
                 .filter_map(|pod| Some((pod.network.as_ref()?.uid.clone(), Arc::clone(pod))))
                 .collect(),
-            follows_istio,
+            behavior,
             routed: BTreeMap::new(),
             equals,
         })

@@ -12,7 +12,9 @@ use agent_envoy_api::envoy::config::listener::v3::FilterChain;
 use agent_envoy_api::envoy::config::route::v3::{RouteConfiguration, VirtualHost};
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3::HttpConnectionManager;
 use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::Config;
-use agent_ir::waypoint::{CLIENT_ALPN, OWN_IDENTITY_ALPN, Waypoint, service_name};
+use agent_ir::waypoint::{
+    CLIENT_ALPN, OWN_IDENTITY_ALPN, Waypoint, WaypointBehavior, service_name,
+};
 use agent_ir::{Backend, BackendId, Ir, Routes};
 use agent_policy::{Domain, HashKey};
 use federation_model::Namespace;
@@ -44,7 +46,7 @@ pub(super) fn chains(waypoint: &Waypoint) -> impl Iterator<Item = (String, Filte
     // With Istio's semantics, each routed port has its own chain. A listener still needs a chain,
     // so the common one gets an SNI that selects no virtual host. No client can use it to avoid the
     // policies of a port.
-    let common_sni = if waypoint.follows_istio {
+    let common_sni = if waypoint.behavior == WaypointBehavior::Istio {
         "unrouted."
     } else {
         SNI_PREFIX
@@ -125,7 +127,9 @@ pub(super) fn routes(ir: &Ir, namespace: &Namespace, waypoint: &Waypoint) -> Rou
 
     // With Istio's semantics, a port without its own filter chain must have no routes either.
     let hosts = ports
-        .filter(|id| !waypoint.follows_istio || waypoint.routed.contains_key(*id))
+        .filter(|id| {
+            waypoint.behavior == WaypointBehavior::Isthmus || waypoint.routed.contains_key(*id)
+        })
         .map(|id| port_host(ir, waypoint, id));
 
     RouteConfiguration {
@@ -138,7 +142,7 @@ pub(super) fn routes(ir: &Ir, namespace: &Namespace, waypoint: &Waypoint) -> Rou
 
 fn port_host(ir: &Ir, waypoint: &Waypoint, id: &BackendId) -> VirtualHost {
     let view = ir.for_waypoints();
-    let declared = if waypoint.follows_istio {
+    let declared = if waypoint.behavior == WaypointBehavior::Istio {
         ir.own_routes(id)
     } else {
         view.routes().get(id).cloned()

@@ -97,6 +97,21 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "agent-harness",
+        &[
+            "agent-agent",
+            "agent-data-plane",
+            "agent-ir",
+            "agent-testkit",
+            "agent-xds",
+            "federation-client",
+            "federation-kit",
+            "federation-model",
+            "federation-testkit",
+            "federation-trust",
+        ],
+    ),
+    (
         "agent-golden",
         &[
             "agent-ambient",
@@ -323,7 +338,15 @@ const END_TO_END: &str = "multi-cluster-e2e-";
 const FEATURES: &str = "multi-cluster-e2e-features";
 
 /// The tests of each crate may depend on these crates.
-const FOR_TESTS: [&str; 3] = [FEATURES, "federation-testkit", "agent-testkit"];
+const FOR_TESTS: [&str; 4] = [
+    FEATURES,
+    "federation-testkit",
+    "agent-testkit",
+    "agent-harness",
+];
+
+/// The tests of the node proxy configure it with a real agent, so they may use the agent's crates.
+const NODE_PROXY: &str = "east-west-gateway-node";
 
 /// Third-party crates that only one crate of the workspace may use.
 const CONFINED: [(&str, &str); 3] = [
@@ -354,7 +377,10 @@ pub fn problems(members: &[Member]) -> Vec<Problem> {
             if !workspace.contains(name.as_str()) {
                 continue;
             }
-            if FOR_TESTS.contains(&name.as_str()) && !member.dependencies.contains(name) {
+
+            let is_for_tests = FOR_TESTS.contains(&name.as_str())
+                || (member.name == NODE_PROXY && name.starts_with("agent-"));
+            if is_for_tests && !member.dependencies.contains(name) {
                 continue;
             }
 

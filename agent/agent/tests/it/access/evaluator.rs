@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use agent_data_plane::ExportedPort;
 use agent_policy::{Call, Connection, ConnectionChecks, Request, Sent, Verdict};
-use agent_testkit::clusterset::port;
+use agent_testkit::clusterset::{exported_route, port};
 use agent_testkit::resources::resource;
 use federation_model::testing::parse;
 use federation_model::{ExportScope, Revoked, SpiffeId};
@@ -19,7 +19,7 @@ use proptest::test_runner::TestRunner;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
-use super::{Caller, INBOUND, SNI, Target, exported_route};
+use super::{Caller, INBOUND, SNI, Target};
 
 /// Configurations for each protocol.
 const CASES: usize = 60;

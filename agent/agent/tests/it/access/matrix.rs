@@ -1,10 +1,10 @@
 //! Each kind of rule at a sidecar, with each kind of client.
 //! `east-west-gateway/gateway/tests/it/policies.rs` has the same cases for a gateway.
 
+use agent_testkit::resources::resource;
 use federation_testkit::namespace::with_connection_tracking;
 use std::sync::Arc;
 
-use agent_testkit::resources::resource;
 use federation_model::Revoked;
 use federation_testkit::ca::Ca;
 use federation_testkit::{DEADLINE, eventually};

@@ -3,7 +3,10 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use agent_testkit::clusterset::{config, port};
+use agent_harness::LocalApiServer;
+use agent_harness::certificates::{ACCEPTED_BY_ENVOY, assert_table, now, trust, trusted_table};
+use agent_harness::peer::{App, Client};
+use agent_testkit::clusterset::{config, exported_route, port};
 use agent_testkit::gateway_api::{ca_config_map, edge, route, secret, tls_listener};
 use agent_testkit::resources::resource;
 use agent_xds::NodeMeta;
@@ -22,13 +25,10 @@ use rustls::client::Resumption;
 use serde_json::{Value, json};
 
 use super::guarded::{Guarded, Kind, SNI, inbound};
-use super::peer::{App, Client};
-use super::{ACCEPTED_BY_ENVOY, assert_table, now, trust, trusted_table};
-use crate::access::exported_route;
 use crate::support::ingress::{Gateway, to};
 use crate::support::mesh::PORT;
 use crate::support::sidecar::lock_sidecar_ports;
-use crate::support::{LocalApiServer, workload};
+use crate::support::workload;
 
 /// It applies to all namespaces.
 fn policy(action: &str, source: Value) -> Value {

@@ -1,10 +1,11 @@
-//! An application behind each kind of Envoy that terminates mesh mTLS. `ambient::processes` has the
-//! waypoint.
+//! An application behind each kind of Envoy that terminates mesh mTLS. The tests of the node proxy
+//! have the waypoint.
 
 use std::net::SocketAddr;
 
+use agent_harness::peer::{App, Client};
 use agent_policy::Semantics;
-use agent_testkit::clusterset::port;
+use agent_testkit::clusterset::{exported_route, port};
 use agent_testkit::envoy::Envoy;
 use agent_testkit::resources::{pod, resource, settings};
 use agent_translate::{MeshSettings, Translator};
@@ -13,8 +14,6 @@ use agent_xds::{Inbound, NodeMeta};
 use federation_testkit::addresses::{unused_address, unused_port};
 use serde_json::{Value, json};
 
-use super::peer::{App, Client};
-use crate::access::exported_route;
 use crate::support::mesh::{Mesh, PORT};
 use crate::support::workload;
 

@@ -1,39 +1,16 @@
 //! Clients without a certificate, whose ClientHello an east-west gateway forwards.
 
-use std::sync::Arc;
-
+use agent_harness::handshakes::{assert_unfinished_handshake_ends, client_hello};
+use agent_harness::peer::App;
 use east_west_gateway_route::{HelloParser, Progress, sni};
 use federation_testkit::namespace::in_network_namespace;
 use federation_testkit::{DEADLINE, eventually, within_deadline};
 use futures::future::join_all;
-use rustls::ClientConnection;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::guarded::{Guarded, Kind, SNI};
-use super::peer::{App, Client};
 use crate::support::sidecar::lock_sidecar_ports;
-
-const HANDSHAKE_RECORD: u8 = 22;
-
-/// Sends a ClientHello and nothing else, and waits until the server closes the connection.
-pub(crate) async fn assert_unfinished_handshake_ends(client: &Client) {
-    let mut tls = ClientConnection::new(
-        Arc::new(client.config.clone()),
-        client.sni.try_into().unwrap(),
-    )
-    .unwrap();
-    let mut hello = Vec::new();
-    tls.write_tls(&mut hello).unwrap();
-
-    let mut stream = TcpStream::connect(client.server).await.unwrap();
-    stream.write_all(&hello).await.unwrap();
-    assert_eq!(
-        within_deadline(stream.read_u8()).await.unwrap(),
-        HANDSHAKE_RECORD
-    );
-    let _closed = within_deadline(stream.read_to_end(&mut Vec::new())).await;
-}
 
 #[test]
 fn envoy_ends_an_unfinished_handshake() {
@@ -52,33 +29,6 @@ fn envoy_ends_an_unfinished_handshake() {
         };
         join_all([Kind::Sidecar, Kind::Standalone, Kind::Ingress].map(check)).await;
     });
-}
-
-fn with_length(prefix: &[u8], data: &[u8]) -> Vec<u8> {
-    [
-        prefix,
-        &u16::try_from(data.len()).unwrap().to_be_bytes(),
-        data,
-    ]
-    .concat()
-}
-
-/// A record with a ClientHello, and then `excess`.
-pub(crate) fn client_hello(name: &str, encrypted_hello: &[u8], excess: &[u8]) -> Vec<u8> {
-    let extensions = [
-        with_length(
-            &[0, 0],
-            &with_length(&[], &with_length(&[0], name.as_bytes())),
-        ),
-        with_length(&[0, 16], b"\0\x06\x05istio"),
-        with_length(&[0, 43], &[2, 3, 4]),
-        with_length(&[0xfe, 0x0d], encrypted_hello),
-    ];
-
-    // The version, the random, no session, one cipher suite, and no compression.
-    let start = [&[3, 3][..], &[7; 32], &[0, 0, 2, 0x13, 1, 1, 0]].concat();
-    let message = with_length(&[1, 0], &with_length(&start, &extensions.concat()));
-    with_length(&[HANDSHAKE_RECORD, 3, 1], &[&message, excess].concat())
 }
 
 fn is_forwarded(bytes: &[u8]) -> bool {

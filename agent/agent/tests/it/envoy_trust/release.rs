@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use agent_harness::LocalApiServer;
 use agent_inject::bootstrap::{Pod, render};
 use agent_testkit::clusterset::config;
 use agent_testkit::envoy::binary;
@@ -9,7 +10,7 @@ use agent_xds::bootstrap::XdsProtocol;
 use federation_testkit::ca::Ca;
 use serde_json::{Value, json};
 
-use crate::support::{LocalApiServer, workload};
+use crate::support::workload;
 
 /// Envoy starts with an unknown guard, and only logs it.
 fn has_removed_guard(runtime: &Value) -> bool {

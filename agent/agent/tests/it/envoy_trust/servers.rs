@@ -5,6 +5,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use agent_data_plane::{ExpectedPeer, Via};
+use agent_harness::LocalApiServer;
+use agent_harness::certificates::{ACCEPTED_BY_ENVOY, assert_table, now, trust, trusted_table};
+use agent_harness::peer::{App, resolver};
 use agent_ir::{Clusterset, Endpoint};
 use agent_testkit::clusterset::{config, egress, port};
 use agent_testkit::envoy::Envoy;
@@ -22,11 +25,9 @@ use serde_json::json;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 
-use super::peer::{App, resolver};
-use super::{ACCEPTED_BY_ENVOY, assert_table, now, trust, trusted_table};
 use crate::support::mesh::PORT;
 use crate::support::sidecar::Sidecar;
-use crate::support::{LocalApiServer, workload};
+use crate::support::workload;
 
 /// Envoy has no filter that sees the certificate of a server. The CA of the called trust domain has
 /// signed these rows too.

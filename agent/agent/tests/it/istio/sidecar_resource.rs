@@ -159,10 +159,10 @@ async fn trust_domain_aliases_extend_principals_but_not_to_gateways() {
     );
 
     let exported = port("demo/own", 80);
-    sidecar
-        .gateways
-        .exports
-        .insert(exported.clone(), crate::access::exported_route());
+    sidecar.gateways.exports.insert(
+        exported.clone(),
+        agent_testkit::clusterset::exported_route(),
+    );
 
     let gateway = federation_trust::infra::gateway_id(&"west.lab".parse().unwrap()).to_string();
 
@@ -252,10 +252,10 @@ async fn trust_domain_alias_admits_certificates_only_if_a_cluster_has_that_domai
     );
 
     let exported = port("demo/own", 80);
-    sidecar
-        .gateways
-        .exports
-        .insert(exported.clone(), crate::access::exported_route());
+    sidecar.gateways.exports.insert(
+        exported.clone(),
+        agent_testkit::clusterset::exported_route(),
+    );
 
     let aliases = serde_json::from_value(json!(["old.lab"])).unwrap();
     sidecar.translator = Translator::new(MeshSettings { aliases, ..istio() });

@@ -5,24 +5,22 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Instant;
 
-use agent_agent::control::{Gateways, RequestLimits};
+use agent_agent::control::Gateways;
 use agent_envoy_api::envoy::service::accesslog::v3::access_log_service_server::AccessLogServiceServer;
 use agent_envoy_api::envoy::service::metrics::v3::metrics_service_server::MetricsServiceServer;
 use agent_envoy_api::envoy::service::ratelimit::v3::rate_limit_service_server::RateLimitServiceServer;
+use agent_harness::{LocalApiServer, request_limits};
 use agent_ir::Clusterset;
 use agent_testkit::clusterset::config;
 use agent_testkit::envoy::{Envoy, socket};
 use agent_testkit::resources::{Resources, pod, resource, service, settings};
 use agent_translate::{Translation, Translator};
 use agent_xds::{
-    AdsService, MeshReceiver, MeshSender, PlaintextClients, PlaintextLog, TrafficCollector,
-    XdsServer, XdsStatus,
+    AdsService, MeshSender, PlaintextClients, PlaintextLog, TrafficCollector, XdsServer, XdsStatus,
 };
 use axum::Router;
 use axum::extract::Request;
-use federation_client::RequestCounts;
 use federation_kit::grpc::LocalIncoming;
-use federation_model::UnixMillis;
 use federation_testkit::addresses::unused_address;
 use federation_testkit::ca::Ca;
 use federation_testkit::within_deadline;
@@ -34,7 +32,6 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Server;
 
-use super::LocalApiServer;
 use super::backend::serve;
 
 /// The port of all services: that of sidecars, because no connection is redirected.
@@ -60,15 +57,6 @@ pub struct Mesh {
 }
 
 /// Limits for requests, without other clusters.
-pub fn request_limits(mesh: &MeshReceiver, registry: &mut Registry) -> RequestLimits {
-    RequestLimits::new(
-        mesh.clone(),
-        RequestCounts::default(),
-        Arc::new(|| UnixMillis(1)),
-        registry,
-    )
-}
-
 impl Mesh {
     pub async fn start() -> Self {
         let east = Ca::new("east");

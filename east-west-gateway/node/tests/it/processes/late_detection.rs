@@ -17,7 +17,7 @@ use tokio_rustls::TlsAcceptor;
 
 use super::host::{Host, is_open};
 use super::{Mesh, WEB, WEB_SERVICE, isolated, service};
-use crate::ambient::waypoints::{ENVOY, cluster};
+use crate::waypoints::{ENVOY, cluster};
 
 const REQUEST: &str = "GET / HTTP/1.1\r\n\r\n";
 /// The beginning of the PROXY header, which only the waypoint receives.

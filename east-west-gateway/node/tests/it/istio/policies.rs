@@ -10,7 +10,7 @@ use federation_model::testing::parse;
 use serde_json::json;
 
 use super::{LABEL, labeled, policy, translate};
-use crate::ambient::node_config;
+use crate::node_config;
 
 const SERVICE: &str = "targetRefs: [{group: '', kind: Service, name: web}]";
 const GATEWAY: &str =

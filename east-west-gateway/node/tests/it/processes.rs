@@ -18,6 +18,7 @@ use std::process::{Child, Command};
 use std::time::Instant;
 
 use agent_agent::control::nodes::PodConditions;
+use agent_harness::tls_api::{TlsServer, start_with_nodes};
 use agent_ir::Clusterset;
 use agent_kubernetes::connect::{ClientOptions, connect};
 use agent_testkit::clusterset::config;
@@ -31,7 +32,6 @@ use serde_json::{Value, json};
 
 use self::host::{Host, NODE};
 use super::{Cluster, WEB, policy};
-use crate::support::tls_api::{TlsServer, start_with_nodes};
 
 const AGENT: &str = "127.0.0.1:15012";
 const AGENT_FOR_MACHINES: &str = "127.0.0.1:15016";
@@ -148,7 +148,7 @@ impl Mesh {
     fn command(&self, binary: &str, name: &str, config: &str) -> Command {
         let binary = match std::env::var_os("ISTHMUS_NODE") {
             Some(other) if binary == "isthmus-node" => PathBuf::from(other),
-            _ => Path::new(env!("CARGO_BIN_EXE_isthmus-agent")).with_file_name(binary),
+            _ => Path::new(env!("CARGO_BIN_EXE_isthmus-node")).with_file_name(binary),
         };
         assert!(
             binary.exists(),

@@ -3,7 +3,11 @@
 
 use std::sync::Arc;
 
-use agent_testkit::clusterset::port;
+use agent_harness::certificates::{ACCEPTED_BY_ENVOY, assert_table, trusted_table};
+use agent_harness::forwarded_exports::{export_to_west, gateway_pod, server_names};
+use agent_harness::handshakes::{assert_unfinished_handshake_ends, client_hello};
+use agent_harness::peer::{App, Client};
+use agent_testkit::clusterset::{exported_route, port};
 use agent_testkit::resources::service;
 use federation_model::testing::parse;
 use federation_testkit::http::get_on;
@@ -13,12 +17,7 @@ use tokio::net::TcpStream;
 
 use super::isolated;
 use super::istio_waypoint::{WEB, publish, serve, start_waypoint};
-use crate::access::exported_route;
-use crate::ambient::waypoints::ENVOY;
-use crate::envoy_trust::forwarded_exports::{export_to_west, gateway_pod, server_names};
-use crate::envoy_trust::handshakes::{assert_unfinished_handshake_ends, client_hello};
-use crate::envoy_trust::peer::{App, Client};
-use crate::envoy_trust::{ACCEPTED_BY_ENVOY, assert_table, trusted_table};
+use crate::waypoints::ENVOY;
 
 const SNI: &str = "outbound_.80_._.web.demo.svc.cluster.local";
 

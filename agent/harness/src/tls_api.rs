@@ -19,8 +19,7 @@ use futures::future::BoxFuture;
 use prometheus_client::registry::Registry;
 use tonic::transport::Channel;
 
-use super::LocalApiServer;
-use super::mesh::request_limits;
+use crate::{LocalApiServer, request_limits};
 
 /// Any free port.
 pub const ANY: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 0);

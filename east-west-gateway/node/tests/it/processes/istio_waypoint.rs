@@ -3,6 +3,8 @@
 use std::time::Instant;
 
 use agent_agent::control::LocalApi;
+use agent_harness::LocalApiServer;
+use agent_harness::request_limits;
 use agent_testkit::envoy::{Envoy, socket};
 use agent_xds::NodeMeta;
 use federation_model::testing::parse;
@@ -15,9 +17,7 @@ use tokio::net::TcpSocket;
 
 use super::host::Host;
 use super::{Mesh, isolated};
-use crate::ambient::istio::{policy, route, translation};
-use crate::support::LocalApiServer;
-use crate::support::mesh::request_limits;
+use crate::istio::{policy, route, translation};
 
 /// The Service without pods, and that of `web` with its pod.
 const API: &str = "10.96.0.2:80";

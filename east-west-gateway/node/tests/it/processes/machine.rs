@@ -14,7 +14,7 @@ use super::host::{Host, NODE, wait_until_closed};
 use super::{
     AGENT_FOR_MACHINES, Mesh, WEB_SERVICE, isolated, kill, policy, policy_for_account, strict,
 };
-use crate::ambient::machines::machine as workload_entry;
+use crate::machines::machine as workload_entry;
 
 const ADDRESS: &str = "10.0.0.20";
 /// The port of the WorkloadEntry, and another one.

@@ -7,7 +7,9 @@ use agent_ambient::{Changes, PROTOCOL_VERSION};
 use agent_data_plane::endpoint_selector::EndpointSelector;
 use agent_data_plane::{ExpectedPeer, ExportedPort, Via};
 use agent_ir::{Clusterset, RemoteEndpoint};
-use agent_testkit::clusterset::{config, egress, gateway_target, plain_target, port};
+use agent_testkit::clusterset::{
+    config, egress, exported_route, gateway_target, plain_target, port,
+};
 use agent_testkit::node_stream::NodeStream;
 use agent_testkit::resources::{self, service};
 use federation_model::testing::{bundle, parse};
@@ -16,7 +18,6 @@ use federation_testkit::fixtures;
 
 use super::machines::machine;
 use super::{WEB, waypoints};
-use crate::access::exported_route;
 
 fn clusterset() -> Clusterset {
     let mut clusterset = config([]);

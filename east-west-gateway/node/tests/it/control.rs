@@ -7,6 +7,7 @@ use agent_api::gateway::CalledRequest;
 use agent_api::node::IssueRequest;
 use agent_api::node::node_control_client::NodeControlClient;
 use agent_data_plane::machine::GROUP_LABEL;
+use agent_harness::tls_api::{ANY, start_with_nodes};
 use agent_kubernetes::connect::{ClientOptions, connect};
 use agent_testkit::fake_api::FakeApi;
 use federation_model::testing::{edge, parse};
@@ -17,7 +18,6 @@ use tonic::{Code, Request};
 
 use super::Cluster;
 use super::machines::machine;
-use crate::support::tls_api::{ANY, start_with_nodes};
 
 #[tokio::test]
 async fn node_gets_certificates_only_for_its_ambient_pods() {

@@ -1,143 +1,16 @@
 //! From resources to the configuration of a node proxy, and its decisions.
-//! `multi-cluster-e2e/pods/ambient` tests real pods.
-
-mod control;
-mod growth;
-mod istio;
-mod machines;
-mod processes;
-mod protocol;
-mod waypoints;
 
 use std::sync::Arc;
 
-use agent_ambient::{Changes, Hop, Inbound, NodeConfig, PROTOCOL_VERSION, PodNetwork};
-use agent_inject::ambient::MODE_LABEL;
-use agent_ir::{Clusterset, Ir};
-use agent_policy::Semantics;
-use agent_testkit::node_stream::NodeStream;
+use agent_ambient::{Changes, NodeConfig, PodNetwork};
 use agent_testkit::resources::{Resources, pod, resource, service, settings};
-use agent_translate::cluster::{AmbientSettings, MeshPod};
-use agent_translate::{MeshSettings, Translation, Translator};
+use agent_translate::cluster::AmbientSettings;
+use agent_translate::{MeshSettings, Translator};
 use federation_model::ExportScope;
 use federation_model::testing::parse;
-use serde_json::{Value, json};
+use serde_json::json;
 
-const WEB: &str = "10.0.0.1:8080";
-
-/// The pod `web` on the node `a`, and `db` on `b`. The UID of a pod is its name.
-#[derive(Clone)]
-struct Cluster {
-    /// The label of their namespace; `None` while it is deleted.
-    mode: Option<&'static str>,
-    network: PodNetwork,
-    /// The labels of `web`.
-    labels: Value,
-    resources: Vec<Value>,
-    semantics: Semantics,
-}
-
-impl Cluster {
-    fn new(resources: impl IntoIterator<Item = Value>) -> Self {
-        let network = PodNetwork {
-            condition: Some(true),
-            ..PodNetwork::default()
-        };
-
-        Self {
-            mode: Some("ambient"),
-            network,
-            labels: json!({}),
-            resources: resources.into_iter().collect(),
-            semantics: Semantics::Isthmus,
-        }
-    }
-
-    fn translate(&self) -> Arc<Ir> {
-        self.translate_with(agent_testkit::clusterset::config([]))
-    }
-
-    fn translate_with(&self, federation: Clusterset) -> Arc<Ir> {
-        self.translation(federation).ir
-    }
-
-    fn translation(&self, federation: Clusterset) -> Translation {
-        let pods = [
-            ("demo", "web", "web", "a"),
-            ("demo", "db", "db", "b"),
-            ("kube-system", "proxy-a", "isthmus-node", "a"),
-            ("kube-system", "proxy-b", "isthmus-node", "b"),
-        ];
-
-        let pods = pods
-            .into_iter()
-            .zip(1..)
-            .map(|((namespace, name, account, node), host)| {
-                let mut pod = pod(
-                    name,
-                    account,
-                    format!("10.0.0.{host}"),
-                    if name == "web" {
-                        self.labels.clone()
-                    } else {
-                        json!({})
-                    },
-                );
-
-                pod["metadata"]["namespace"] = namespace.into();
-                pod["spec"]["nodeName"] = node.into();
-                pod
-            });
-
-        let mut all = Resources::decode(&pods.chain(self.resources.clone()).collect::<Vec<_>>());
-
-        for (key, pod) in std::mem::take(&mut all.mesh.pods) {
-            let network = Some(
-                PodNetwork {
-                    uid: key.name.to_string(),
-                    ..self.network.clone()
-                }
-                .into(),
-            );
-
-            all.mesh.pods_without_sidecar.insert(
-                key,
-                MeshPod {
-                    network,
-                    ..Arc::unwrap_or_clone(pod)
-                }
-                .into(),
-            );
-        }
-
-        all.mesh.namespaces.extend(self.mode.map(|mode| {
-            (
-                parse("demo"),
-                Arc::new([(MODE_LABEL.into(), mode.into())].into()),
-            )
-        }));
-
-        all.mesh = AmbientSettings {
-            system: parse("isthmus-system"),
-            nodes: parse("kube-system"),
-            reads_istio_label: false,
-            has_machines: true,
-        }
-        .enroll(&all.mesh, &all.objects.workload_entries);
-
-        all.translate(
-            &mut Translator::new(MeshSettings {
-                semantics: self.semantics,
-                ..settings()
-            }),
-            federation,
-        )
-    }
-
-    fn config(&self) -> NodeConfig {
-        node_config(&self.translate())
-    }
-}
+use super::{Cluster, WEB, authorize, policy, stream};
 
 #[test]
 fn only_pods_of_the_node_namespace_are_node_proxies() {
@@ -171,42 +44,6 @@ fn only_pods_of_the_node_namespace_are_node_proxies() {
         Vec::from_iter(ir.nodes.keys().map(|node| &**node)),
         ["nodes"]
     );
-}
-
-fn node_config(ir: &Arc<Ir>) -> NodeConfig {
-    let mut config = NodeConfig::default();
-    stream().update(&mut config, ir).unwrap();
-    config
-}
-
-fn stream() -> NodeStream {
-    NodeStream::new("proxy-a", PROTOCOL_VERSION)
-}
-
-fn authorize(config: &NodeConfig, client: Option<&str>) -> Result<(), String> {
-    let inbound = Inbound {
-        client: client.map(|id| parse(&format!("spiffe://{id}"))),
-        routed_for: None,
-        source: parse("10.0.0.2"),
-        destination: parse(WEB),
-        server_name: String::new(),
-        service: Some(parse("demo/web:80")),
-        hop: Hop::Direct,
-    };
-
-    config.pods["web"]
-        .member
-        .as_ref()
-        .unwrap()
-        .authorize(config.federation.as_ref().unwrap(), &inbound)
-}
-
-fn policy(action: &str, rule: Value) -> Value {
-    resource(
-        "AuthorizationPolicy",
-        "rule",
-        json!({"action": action, "rules": [rule]}),
-    )
 }
 
 #[test]
@@ -324,7 +161,7 @@ fn changes_lead_to_the_same_configuration_as_a_new_stream() {
             assert_eq!(config, to.config());
 
             let mut config = from.config();
-            self::stream().update(&mut config, &to.translate());
+            super::stream().update(&mut config, &to.translate());
             assert_eq!(config, to.config());
         }
     }

@@ -21,7 +21,7 @@ use tokio_rustls::client::TlsStream;
 
 /// What an application speaks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum App {
+pub enum App {
     /// It responds with the header `x-forwarded-client-cert`.
     Http,
     /// It speaks first, and its client sends nothing.
@@ -29,7 +29,7 @@ pub(crate) enum App {
 }
 
 impl App {
-    pub(super) async fn start(self) -> SocketAddr {
+    pub async fn start(self) -> SocketAddr {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
         tokio::spawn(async move {
@@ -40,10 +40,7 @@ impl App {
         address
     }
 
-    pub(super) async fn serve(
-        self,
-        mut stream: impl AsyncRead + AsyncWrite + Unpin,
-    ) -> io::Result<()> {
+    pub async fn serve(self, mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<()> {
         let mut request = String::new();
         while self == Self::Http && !request.ends_with("\r\n\r\n") {
             request.push(stream.read_u8().await?.into());
@@ -63,7 +60,7 @@ impl App {
         stream.shutdown().await
     }
 
-    pub(super) async fn answers(self, mut stream: impl AsyncRead + AsyncWrite + Unpin) -> bool {
+    pub async fn answers(self, mut stream: impl AsyncRead + AsyncWrite + Unpin) -> bool {
         match self {
             Self::Http => matches!(
                 get_on(stream, "web.demo.svc.clusterset.local", "/").await,
@@ -75,21 +72,21 @@ impl App {
 }
 
 /// Presents a chain without parsing it.
-pub(super) fn resolver((chain, key): &Credentials) -> Arc<SingleCertAndKey> {
+pub fn resolver((chain, key): &Credentials) -> Arc<SingleCertAndKey> {
     let key = PrivateKeyDer::from_pem_slice(key.to_pem().as_bytes()).unwrap();
     let key = rustls::crypto::aws_lc_rs::sign::any_supported_type(&key).unwrap();
     Arc::new(CertifiedKey::new(chain.clone(), key).into())
 }
 
 /// The client of one TLS listener.
-pub(crate) struct Client {
-    pub(super) server: SocketAddr,
-    pub(super) sni: &'static str,
-    pub(super) config: ClientConfig,
+pub struct Client {
+    pub server: SocketAddr,
+    pub sni: &'static str,
+    pub config: ClientConfig,
 }
 
 impl Client {
-    pub(crate) fn new(server: SocketAddr, sni: &'static str, trusted: &Ca) -> Self {
+    pub fn new(server: SocketAddr, sni: &'static str, trusted: &Ca) -> Self {
         let config = client_config(ClientTls {
             identity: None,
             server: ServerAuth::Bundles {
@@ -106,10 +103,7 @@ impl Client {
         }
     }
 
-    pub(crate) async fn connect(
-        &self,
-        credentials: &Credentials,
-    ) -> io::Result<TlsStream<TcpStream>> {
+    pub async fn connect(&self, credentials: &Credentials) -> io::Result<TlsStream<TcpStream>> {
         let mut config = self.config.clone();
         config.client_auth_cert_resolver = resolver(credentials);
 
@@ -120,7 +114,7 @@ impl Client {
             .await
     }
 
-    pub(crate) async fn reaches(&self, app: App, credentials: &Credentials) -> bool {
+    pub async fn reaches(&self, app: App, credentials: &Credentials) -> bool {
         match self.connect(credentials).await {
             Ok(stream) => app.answers(stream).await,
             Err(_) => false,

@@ -7,7 +7,7 @@ use agent_xds::{NodeMeta, NodeStatus};
 use federation_testkit::within_deadline;
 use serde_json::Value;
 
-use super::LocalApiServer;
+use crate::LocalApiServer;
 
 impl LocalApiServer {
     /// Starts an Envoy, and waits until it has accepted resources of these types from the agent.

@@ -9,7 +9,7 @@ use federation_model::testing::parse;
 use serde_json::{Value, json};
 
 use super::{object, policy, route, translate};
-use crate::ambient::node_config;
+use crate::node_config;
 
 const WAYPOINT: &str = "east.lab/ns/demo/sa/waypoint";
 
