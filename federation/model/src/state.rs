@@ -151,6 +151,9 @@ pub struct State {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "drains_are_last_resort")]
     has_new_defaults: bool,
+    /// Whether the installation began after release 0.4.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    guards_promotions: bool,
     /// The intermediate CA that each server last had.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     intermediates: BTreeMap<ServerId, Intermediate>,

@@ -2897,6 +2897,9 @@ pub struct StatusResponse {
     /// Whether the clusterset was created with a release before 0.4. Servers before 0.5 do not say so.
     #[prost(bool, tag = "43")]
     pub keeps_earlier_defaults: bool,
+    /// Whether the clusterset was created with release 0.5 or later, so that scripts need --force to promote a fenced cluster.
+    #[prost(bool, tag = "44")]
+    pub guards_promotions: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DeclarationStatus {

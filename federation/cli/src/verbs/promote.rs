@@ -2,6 +2,8 @@
 
 mod witnesses;
 
+use std::io::{IsTerminal, stdin};
+
 use federation_model::ClusterId;
 use federation_model::active_cluster::ActiveCluster;
 use serde::Serialize;
@@ -35,6 +37,10 @@ pub(super) async fn run(
     } = arguments;
     let witnesses = Witnesses::read(connection).await?;
     let previous = check(&witnesses, arguments)?;
+    if !arguments.force {
+        check_fence(&witnesses, arguments).await?;
+    }
+
     let silent = witnesses.silent_exporters(service);
     for exporter in &silent {
         note(format_args!(
@@ -139,14 +145,16 @@ fn check(witnesses: &Witnesses, arguments: &PromoteArgs) -> Result<ActiveCluster
         ..
     } = arguments;
 
-    let view = witnesses.view_of(cluster);
-    let export = view.export(service, cluster).ok_or_else(|| {
-        Failure::new(
-            Kind::NotFound,
-            format!("{cluster} does not export {service}"),
-        )
-        .hint("list services: isthmus services")
-    })?;
+    let export = witnesses
+        .view_of(cluster)
+        .export(service, cluster)
+        .ok_or_else(|| {
+            Failure::new(
+                Kind::NotFound,
+                format!("{cluster} does not export {service}"),
+            )
+            .hint("list services: isthmus services")
+        })?;
     let latest = witnesses.claims(service).max_by_key(|claim| claim.term);
     let (Some(_), Some(previous)) = (&export.active, latest) else {
         let next = "set the annotation isthmus.dev/failover: Manual on all its ServiceExports";
@@ -162,20 +170,30 @@ fn check(witnesses: &Witnesses, arguments: &PromoteArgs) -> Result<ActiveCluster
         ));
     }
 
-    // Clients follow the catalog, and the cluster refuses them according to its own view.
-    let is_fenced = [view, &witnesses.catalog.view].iter().any(|view| {
-        view.clusters
-            .get(cluster)
-            .is_some_and(|it| it.is_fenced(service))
-    });
-    if is_fenced && !force {
+    Ok(previous.clone())
+}
+
+/// Fails or warns if the service is fenced in the cluster to promote.
+async fn check_fence(witnesses: &Witnesses, arguments: &PromoteArgs) -> Result<(), Failure> {
+    let PromoteArgs {
+        service, cluster, ..
+    } = arguments;
+
+    if !witnesses.is_fenced(service, cluster) {
+        return Ok(());
+    }
+
+    let cause = format!("{service} is fenced in {cluster}, so all requests would fail");
+    if stdin().is_terminal() || witnesses.guards_promotions().await {
         return Err(problem(
-            format!("{service} is fenced in {cluster}, so all requests would fail"),
+            cause,
             "end the fence with isthmus undrain, or use --force",
         ));
     }
 
-    Ok(previous.clone())
+    // Release 0.4 had no such check, so a script can end the fence after the promotion.
+    note(format!("warning: {cause}"));
+    Ok(())
 }
 
 /// `found` is the context through which the cluster's agent has answered.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::State;
-use crate::command::{Command, RECOVERY_COMMAND_SET};
+use crate::command::{Command, DECLARATIONS_COMMAND_SET, RECOVERY_COMMAND_SET};
 use crate::drain::{Drain, DrainScope, Traffic};
 use crate::ids::UnixMillis;
 use crate::operator_state::{Decision, Decisions, Member, OperatorState, Subject};
@@ -21,6 +21,12 @@ impl State {
     /// last resort, and its clusters may be offline for any time.
     pub fn has_new_defaults(&self) -> bool {
         self.has_new_defaults
+    }
+
+    /// Whether the installation began after release 0.4, so that no script relies on promoting a
+    /// fenced cluster without `--force`. A recovery without a backup resets it.
+    pub fn guards_promotions(&self) -> bool {
+        self.guards_promotions
     }
 
     /// The copy for agents. `None` until all servers record decisions.
@@ -56,6 +62,10 @@ impl State {
         let age_ms = self.now.since(UnixMillis(self.incarnation.0));
         let is_new_installation = self.command_set == 0 && age_ms < NEW_INSTALLATION_MILLIS;
         self.command_set = self.command_set.max(to);
+
+        if is_new_installation && to >= DECLARATIONS_COMMAND_SET {
+            self.guards_promotions = true;
+        }
 
         if self.supports_claims() && !had_claims {
             self.adopt_claims();
@@ -222,5 +232,23 @@ impl State {
             subjects.extend(cluster.host_grants.keys().cloned().map(Subject::Grant));
         }
         subjects
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::{COMMAND_SET, ROLES_COMMAND_SET};
+
+    #[test]
+    fn only_an_installation_after_release_0_4_guards_promotions() {
+        let mut new = State::default();
+        new.raise_command_set(COMMAND_SET);
+        assert!(new.guards_promotions());
+
+        let mut upgraded = State::default();
+        upgraded.raise_command_set(ROLES_COMMAND_SET);
+        upgraded.raise_command_set(COMMAND_SET);
+        assert!(!upgraded.guards_promotions());
     }
 }

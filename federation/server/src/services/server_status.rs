@@ -93,6 +93,7 @@ pub(super) fn status(context: &Context) -> wire::StatusResponse {
             .collect(),
         conflicting_services: to_u32(health.catalog.conflict_count()),
         keeps_earlier_defaults: context.node.read(|state, _| !state.has_new_defaults()),
+        guards_promotions: context.node.read(|state, _| state.guards_promotions()),
         disk_full: context.node.disk_status().borrow().low,
         proxy_problems: health.proxies.iter().cloned().map(Into::into).collect(),
         foreign_agents: history.foreign_agents.into_iter().collect(),

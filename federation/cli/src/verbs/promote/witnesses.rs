@@ -71,6 +71,24 @@ impl Witnesses {
         self.views().filter_map(|view| view.active_cluster(service))
     }
 
+    /// Clients follow the catalog, and the cluster refuses them according to its own view.
+    pub(super) fn is_fenced(&self, service: &ServiceId, cluster: &ClusterId) -> bool {
+        [self.view_of(cluster), &self.catalog.view]
+            .iter()
+            .filter_map(|view| view.clusters.get(cluster))
+            .any(|registered| registered.is_fenced(service))
+    }
+
+    /// Whether a server says that the clusterset began after release 0.4.
+    pub(super) async fn guards_promotions(&self) -> bool {
+        let Some(client) = &self.client else {
+            return false;
+        };
+
+        let status = client.call(client.admin.status()).await;
+        status.is_ok_and(|status| status.guards_promotions)
+    }
+
     /// The clusterset's time.
     pub(super) fn now(&self) -> UnixMillis {
         self.agents
