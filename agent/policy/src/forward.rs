@@ -131,7 +131,7 @@ pub struct Cors {
     pub forwards_others: bool,
 }
 
-/// Resources that an earlier release has saved mean this.
+/// Early builds of release 0.1 saved resources without this field, and always forwarded.
 fn forwarded() -> bool {
     true
 }

@@ -45,8 +45,8 @@ pub enum Cause {
     GatewaysUnreachable,
     /// The same, although they respond to other clusters, or neither cluster reaches the other.
     LinkDown,
-    /// The exporting cluster has no inbound address, and the earlier release of the calling one
-    /// connects only directly.
+    /// The exporting cluster has no inbound address, and the calling one has a release before 0.3,
+    /// which connects only directly.
     CallerOutdated,
     /// Neither cluster has an inbound address, and the exporting one has no usable relay.
     NoRelay,

@@ -210,7 +210,7 @@ impl GatewayControl for GatewayControlService {
         let drained = connections_from_wire(drained_connections)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
 
-        // Gateways of earlier versions do not report their CA.
+        // Early builds of release 0.1 do not report their CA.
         let ca = authority.try_into().ok().map(CaId);
         let name = check_name(gateway)?;
 

@@ -134,7 +134,7 @@ impl ConnectRequest {
 
         Ok(Self {
             target: sni::parse_host(host, port)?,
-            // A gateway of an earlier release takes the tag in its configuration for a part of the
+            // A gateway before release 0.3 takes the tag in its configuration for a part of the
             // subset.
             subset: ClusterTag::strip(header(SUBSET_HEADER).unwrap_or_default())
                 .1

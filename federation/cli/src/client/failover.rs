@@ -16,7 +16,7 @@ use crate::failure::{Failure, Kind};
 
 impl Client {
     /// Reads the bytes per second from and to `cluster`, or between all clusters. Empty after an
-    /// error, because servers of earlier releases lack the method.
+    /// error, because early builds of release 0.1 lack the method.
     pub async fn throughput(
         &self,
         cluster: Option<&ClusterId>,

@@ -101,7 +101,7 @@ pub async fn check(client: &Client, options: Options) -> Result<Check, Failure> 
         // The call of a lower role would appear as a denial in the audit log.
         let mut tokens = Vec::new();
         if user_of(&client.certificate.identity).is_none_or(|user| user.role == UserRole::Admin) {
-            // Servers of earlier releases do not list tokens.
+            // Early builds of release 0.1 do not list tokens.
             tokens = client.admin.tokens().await.unwrap_or_default().tokens;
         }
         let has_joined = |cluster: &String| view.clusters.keys().any(|id| id.as_str() == cluster);

@@ -282,7 +282,7 @@ impl RaftPeerClient {
             round_trips.record_timeout(self.target);
         }
 
-        // A server of an earlier release is reachable.
+        // A server whose release lacks this call is still reachable.
         let error = response
             .as_ref()
             .err()

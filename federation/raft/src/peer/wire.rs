@@ -43,7 +43,7 @@ pub(crate) fn vote_only(vote: Vote) -> AppendRequest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ProposeRequest {
     pub(crate) commands: Vec<Command>,
-    /// The origins of the commands, in order. Empty in requests of earlier versions.
+    /// The origins of the commands, in order. Empty from early builds of release 0.1.
     #[serde(default)]
     pub(crate) parts: Vec<Part>,
 }
@@ -121,13 +121,13 @@ pub(crate) struct ServerInfo {
     /// The members in that membership.
     #[serde(rename = "seats")]
     pub(crate) records: BTreeMap<u64, MemberRecord>,
-    /// The last applied revision. Zero from earlier versions.
+    /// The last applied revision. Zero from early builds of release 0.1.
     #[serde(default)]
     pub(crate) applied: Revision,
-    /// Its version. Empty from earlier versions.
+    /// Its version. Empty from early builds of release 0.1.
     #[serde(default)]
     pub(crate) version: String,
-    /// The commands that it knows, see `COMMAND_SET`. Zero from earlier versions.
+    /// The commands that it knows, see `COMMAND_SET`. Zero from early builds of release 0.1.
     #[serde(default)]
     pub(crate) command_set: u32,
     /// The default from releases before 0.3, which therefore agree to every election.
@@ -156,7 +156,7 @@ pub(crate) struct GroupView {
 ///
 /// `store` is the member's data directory as known to the server that received the request. It
 /// keeps a late request from affecting a server that has replaced the member. `None` if unknown,
-/// and from earlier versions.
+/// and from early builds of release 0.1.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum MembershipRequest {
     Add {

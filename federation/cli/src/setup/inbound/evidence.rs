@@ -130,8 +130,8 @@ pub(crate) fn needs_inbound(
     ))
 }
 
-/// Why no cluster could reach the cluster `name` through a reverse session, if earlier releases are
-/// the cause.
+/// Why no cluster could reach the cluster `name` through a reverse session, if releases before 0.3
+/// are the cause.
 pub(super) fn outdated(name: &ClusterId, view: &FederationView) -> Option<&'static str> {
     let is_outdated = |cluster: &Cluster| cluster.connectivity.is_none();
     let others = || view.clusters.values().filter(|other| other.id != *name);

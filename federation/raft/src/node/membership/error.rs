@@ -117,7 +117,7 @@ pub enum MembershipError {
         /// How long the caller waited.
         waited: Duration,
     },
-    /// The leader runs an earlier version without membership changes.
+    /// The leader runs an early build of release 0.1 without membership changes.
     #[error(
         "server {0} leads and is too old to change members; upgrade it, or stop it so that another one leads"
     )]
