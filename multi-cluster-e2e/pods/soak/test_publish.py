@@ -102,7 +102,11 @@ def test_binaries_need_only_glibc_2_28(published: Path, name: str, architecture:
 
 
 def test_chart_names_the_image_and_links_to_the_manual(published: Path) -> None:
-    values = ("--values", DEPLOY / "chart/ci/agent-values.yaml", "--set=alerts.enabled=true,dashboards.enabled=true,sidecars.enabled=true")
+    values = (
+        "--values",
+        DEPLOY / "chart/ci/agent-values.yaml",
+        "--set=alerts.enabled=true,dashboards.enabled=true,sidecars.enabled=true",
+    )
     manifests = run("helm", "template", "isthmus", f"oci://{CHART}", "--version", VERSION, "--plain-http", *values).stdout
 
     assert f"{IMAGE}:{VERSION}" in manifests
