@@ -1,7 +1,8 @@
 """Follows the four walk-throughs word for word in one lab, and compares the output that the pages show.
 
 A block without a language has commands, and the `text` block after it has their output. A `yaml` block is saved under the name in
-its first line. The output must contain the shown lines in their order. In these lines, `...` matches any text.
+its first line. The output must contain the shown lines in their order. In these lines, `...` matches any text. The `sh` block
+prepares the lab for the task pages, so it runs last.
 """
 
 import os
@@ -15,9 +16,8 @@ from pathlib import Path
 
 import pytest
 
-from support import kind
-from support.guides import BLOCK
-from support.lab import ENVIRONMENT, ROOT, wait_for
+from support import guides, kind
+from support.lab import DEPLOY, ENVIRONMENT, ROOT, wait_for
 
 PAGES = [ROOT / f"docs/getting-started/{name}.md" for name in ("tutorial", "shared-root", "geo-failover", "latency-dashboard")]
 # Fingerprints, dates, addresses, ports, revisions and measurements differ in each run.
@@ -26,7 +26,7 @@ VARYING = re.compile(
     r"|\d[\d.]* (µs|ms|s|min|days|B|kB|MB)\b"
 )
 # These commands change nothing. The page tells the reader to repeat them until a change has arrived.
-REPEATABLE = re.compile(r"exec client -- curl |^isthmus (explain|incidents|latency|traffic)\b")
+REPEATABLE = re.compile(r"exec client -- curl |^isthmus (explain|incidents|latency|traffic|check)\b")
 REPEAT_SECONDS = 90
 
 
@@ -39,7 +39,7 @@ class Block:
 
 def read_pages() -> list[Block]:
     blocks: list[Block] = []
-    for language, text in BLOCK.findall("".join(page.read_text(encoding="utf-8") for page in PAGES)):
+    for language, text in guides.BLOCK.findall("".join(page.read_text(encoding="utf-8") for page in PAGES)):
         if language == "text":
             blocks[-1].shown = text
         else:
@@ -114,10 +114,20 @@ class Shell:
             self.stop(process)
 
 
+def continue_with_tasks(preparation: Block, lab: kind.Lab, shell: Shell) -> None:
+    shell.run(Block("", preparation.text.replace("make kind", f"{DEPLOY}/kind/up.sh --from {lab.binaries}")))
+    shell.run(Block("", "kubectl config use-context kind-east\n" + "".join(guides.blocks("tasks/sidecars.md")[:2])))
+    shell.run(Block("", "isthmus check\n"))
+
+
 def test_tutorial_works_as_printed(lab: kind.Lab, tmp_path: Path, pytestconfig: pytest.Config) -> None:
     shell, began = Shell(tmp_path), time.monotonic()
     roots: set[str] = set()
+    [preparation] = [block for block in read_pages() if block.language == "sh"]
     for block in read_pages():
+        if block == preparation:
+            continue
+
         print(f"\n--- {time.monotonic() - began:.0f} s\n{block.text}", flush=True)
         if block.language == "yaml":
             (ROOT / block.text.split()[1]).write_text(block.text)
@@ -128,7 +138,11 @@ def test_tutorial_works_as_printed(lab: kind.Lab, tmp_path: Path, pytestconfig: 
             shell.exports += block.text
         elif block.text == "isthmus dashboard\n":
             shell.run_until_shown(block)
-        elif block.text != "make kind-down\n" or not pytestconfig.option.keep:
+        elif block.text == "make kind-down\n":
+            continue_with_tasks(preparation, lab, shell)
+            if not pytestconfig.option.keep:
+                shell.run(block)
+        else:
             shell.run(block)
             roots.update(re.findall(r"CN=Isthmus Root \w+", shell.output()))
     assert len(roots) == 1, f"the clusters must share one root CA: {roots}"
