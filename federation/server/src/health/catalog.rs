@@ -66,6 +66,13 @@ impl CatalogSummary {
         catalog
     }
 
+    /// Whether any cluster exports this service.
+    pub(crate) fn contains(&self, service: &ServiceId) -> bool {
+        self.services
+            .binary_search_by(|summary| summary.service.cmp(service))
+            .is_ok()
+    }
+
     /// Number of services with conflicting exports.
     pub(crate) fn conflict_count(&self) -> usize {
         self.services

@@ -9,8 +9,11 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
+use super::catalog::CatalogSummary;
 use super::monitor::HealthMonitor;
 use crate::history::History;
+use crate::history::outages::Outages;
+use crate::history::usage::ClientImport;
 
 /// The problems, the health of calls, slow links and unavailable imports.
 #[derive(Debug)]
@@ -77,7 +80,7 @@ impl Collector for HealthCollector {
         }
 
         encode_slow_links(&report.slow_links, &mut encoder)?;
-        encode_unavailability(&self.0.history, &mut encoder)
+        encode_unavailability(&self.0.history, &report.catalog, &mut encoder)
     }
 }
 
@@ -97,6 +100,7 @@ fn encode_slow_links(links: &[SlowLink], encoder: &mut DescriptorEncoder<'_>) ->
 
 fn encode_unavailability(
     history: &History,
+    catalog: &CatalogSummary,
     encoder: &mut DescriptorEncoder<'_>,
 ) -> std::fmt::Result {
     let name = "isthmus_import_unavailable_seconds";
@@ -106,6 +110,10 @@ fn encode_unavailability(
     let usage = history.usage();
     let outages = history.outages();
     for (import, _) in usage.iter() {
+        if !has_series(import, catalog, &outages) {
+            continue;
+        }
+
         let service = import.service.to_string();
         let labels = [
             ("client_cluster", import.client.as_str()),
@@ -115,4 +123,50 @@ fn encode_unavailability(
         ConstCounter::new(seconds).encode(family.encode_family(&labels)?)?;
     }
     Ok(())
+}
+
+/// The history knows a deleted export for another day. With short-lived names, as in preview
+/// environments, its series would accumulate.
+fn has_series(import: &ClientImport, catalog: &CatalogSummary, outages: &Outages) -> bool {
+    catalog.contains(&import.service) || outages.ongoing(import).is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use federation_health::Cause;
+    use federation_model::UnixMillis;
+    use federation_model::testing::parse;
+
+    use super::*;
+    use crate::health::catalog::ServiceSummary;
+    use crate::history::outages::Unavailable;
+
+    #[test]
+    fn deleted_export_has_a_series_only_while_clients_miss_it() {
+        let import = ClientImport {
+            service: parse("demo/echo"),
+            client: parse("east"),
+        };
+        let mut catalog = CatalogSummary::default();
+        let mut outages = Outages::default();
+        catalog.services.push(ServiceSummary {
+            service: import.service.clone(),
+            text: import.service.to_string(),
+            ready: 1,
+            total: 1,
+            conflicting: false,
+        });
+        assert!(has_series(&import, &catalog, &outages));
+
+        catalog.services.clear();
+        let missed = Unavailable {
+            cause: Cause::NotExported,
+            since: None,
+        };
+        outages.update([(import.clone(), missed)].into(), UnixMillis(1_000));
+        assert!(has_series(&import, &catalog, &outages));
+
+        outages.update(BTreeMap::new(), UnixMillis(31_000));
+        assert!(!has_series(&import, &catalog, &outages));
+    }
 }

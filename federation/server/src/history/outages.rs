@@ -127,7 +127,7 @@ impl Outages {
         self.ended.iter().chain(open)
     }
 
-    pub(super) fn ongoing(&self, import: &ClientImport) -> Option<&Outage> {
+    pub(crate) fn ongoing(&self, import: &ClientImport) -> Option<&Outage> {
         self.ongoing.get(import)
     }
 
