@@ -14,7 +14,7 @@ mod kubernetes;
 mod local_paths;
 mod local_view;
 mod mesh;
-mod network_policies;
+mod new_policies;
 mod outputs;
 mod pod_access;
 mod publisher;
@@ -171,7 +171,7 @@ impl Planner {
             }
 
             if let Some(mesh) = &mut self.mesh {
-                mesh.follow_network_policies(&source);
+                mesh.follow_policies(&source);
             }
 
             if let Some(mesh) = &mut self.mesh

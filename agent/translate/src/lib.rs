@@ -23,7 +23,7 @@ pub mod workloads;
 
 mod exports;
 
-pub use backends::pools::NewNetworkPolicies;
+pub use backends::pools::NewPolicies;
 pub use exports::ExportInput;
 pub use settings::MeshSettings;
 pub use translator::{Input, Translation, Translator};

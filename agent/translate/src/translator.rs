@@ -21,7 +21,7 @@ use self::gateways::GatewaySteps;
 use self::scoped::ScopedSteps;
 use crate::MeshSettings;
 use crate::backends::client_tls::SecretErrors;
-use crate::backends::pools::{NewNetworkPolicies, PoolStep, ShortPools};
+use crate::backends::pools::{NewPolicies, PoolStep, ShortPools};
 use crate::catalog::catalog;
 use crate::cluster::MeshObjects;
 use crate::ingress::contents::{Contents, References};
@@ -137,8 +137,8 @@ impl Translator {
         self.adopted.update(view, local);
     }
 
-    /// Sets the NetworkPolicies that count as new in later translations.
-    pub fn set_new_network_policies(&mut self, policies: NewNetworkPolicies) {
+    /// Sets the policies that count as new in later translations.
+    pub fn set_new_policies(&mut self, policies: NewPolicies) {
         self.pools.new_policies = policies;
     }
 

@@ -22,7 +22,7 @@ use tokio::sync::watch;
 use tokio::time::sleep_until;
 
 use super::export_inputs::ExportInputs;
-use super::network_policies::NetworkPolicyTracker;
+use super::new_policies::PolicyTracker;
 use crate::jwks::{self, FirstJwks, JwksByUrl};
 use crate::mesh::MeshChannels;
 use crate::mesh::ingress::{EnvoyStates, IngressInputs};
@@ -40,7 +40,7 @@ pub(crate) struct MeshPlanner {
     /// Their source on Kubernetes.
     watched: Option<watch::Receiver<Option<Arc<MeshObjects>>>>,
     shared_policies: ByNamespace<AuthorizationPolicy>,
-    network_policies: NetworkPolicyTracker,
+    new_policies: PolicyTracker,
     jwks: watch::Receiver<JwksByUrl>,
     first_jwks: FirstJwks,
     contents: watch::Receiver<Arc<Contents>>,
@@ -64,7 +64,7 @@ impl MeshPlanner {
             export_inputs: ExportInputs::default(),
             watched,
             shared_policies: ByNamespace::new(),
-            network_policies: NetworkPolicyTracker::default(),
+            new_policies: PolicyTracker::default(),
             jwks,
             first_jwks: FirstJwks::default(),
             contents: ingress.contents.subscribe(),
@@ -92,7 +92,7 @@ impl MeshPlanner {
 
     /// Waits for a change of an input that only the mesh has.
     pub(super) async fn changed(&mut self) {
-        let enforced = self.network_policies.next_change().map(sleep_until);
+        let enforced = self.new_policies.next_change().map(sleep_until);
 
         tokio::select! {
             Some(()) = OptionFuture::from(enforced) => {}
@@ -182,13 +182,12 @@ impl MeshPlanner {
 
     /// Runs in each pass, also without a translation: a deadline in the past would wake the planner
     /// without a pause.
-    pub(super) fn follow_network_policies(&mut self, source: &SourceState) {
+    pub(super) fn follow_policies(&mut self, source: &SourceState) {
         if source.loaded {
-            let policies = &source.objects.network_policies;
             let new = self
-                .network_policies
-                .update(policies, Instant::now().into());
-            self.translator.set_new_network_policies(new);
+                .new_policies
+                .update(&source.objects, Instant::now().into());
+            self.translator.set_new_policies(new);
         }
     }
 

@@ -1,7 +1,8 @@
 //! Decides for which services Envoys may keep idle HTTP/1.1 connections to sidecars.
 //!
-//! A CNI checks only new connections, so a kept connection would outlast a new NetworkPolicy. Envoy
-//! drains its connections when the idle timeout of their cluster changes.
+//! A CNI checks only new connections, so a kept connection would outlast a new NetworkPolicy. In
+//! the same way, a server's sidecar applies a new Telemetry only to new connections. Envoy drains its
+//! connections when the idle timeout of their cluster changes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,14 +13,15 @@ use agent_objects::Table;
 use agent_policy::{RootNamespaces, Sidecar};
 use federation_model::{AppProtocol, Namespace};
 
-/// The namespaces in which a NetworkPolicy has changed so recently that the CNI may not enforce it
-/// yet.
+/// The namespaces in which a policy has changed so recently that it may not be in effect yet.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct NewNetworkPolicies {
-    /// With a policy for incoming connections.
+pub struct NewPolicies {
+    /// With a NetworkPolicy for incoming connections.
     pub ingress: BTreeSet<Arc<str>>,
-    /// With a policy for outgoing connections.
+    /// With a NetworkPolicy for outgoing connections.
     pub egress: BTreeSet<Arc<str>>,
+    /// With a Telemetry.
+    pub telemetry: BTreeSet<Arc<str>>,
 }
 
 /// The services to which Envoys keep no idle connections.
@@ -38,7 +40,7 @@ impl ShortPools {
 /// Follows the inputs of [`ShortPools`].
 #[derive(Debug, Default)]
 pub(crate) struct PoolStep {
-    pub(crate) new_policies: NewNetworkPolicies,
+    pub(crate) new_policies: NewPolicies,
     with_tcp_listeners: Memo<Table<Sidecar>, BTreeSet<Arc<str>>>,
 }
 
@@ -49,18 +51,23 @@ impl PoolStep {
         workloads: &Workloads,
         root: &RootNamespaces,
     ) -> ShortPools {
-        let NewNetworkPolicies { ingress, egress } = &self.new_policies;
+        let NewPolicies {
+            ingress,
+            egress,
+            telemetry,
+        } = &self.new_policies;
         let with_tcp_listeners = self
             .with_tcp_listeners
             .get(sidecars.clone(), namespaces_with_tcp_listeners);
 
         // All Envoys share their clusters, so the policy of one client affects every service.
         let restricts_a_client = egress.iter().any(|it| has_envoys(workloads, it));
-        let has_tcp_default = with_tcp_listeners.iter().any(|it| root.contains(it));
+        let for_sidecars = telemetry | &*with_tcp_listeners;
+        let applies_to_all_sidecars = for_sidecars.iter().any(|it| root.contains(it));
 
         ShortPools {
-            is_everywhere: restricts_a_client || has_tcp_default,
-            namespaces: ingress.union(&with_tcp_listeners).cloned().collect(),
+            is_everywhere: restricts_a_client || applies_to_all_sidecars,
+            namespaces: ingress | &for_sidecars,
         }
     }
 }

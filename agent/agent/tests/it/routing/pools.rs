@@ -4,7 +4,7 @@
 use std::sync::{Arc, Mutex};
 
 use agent_testkit::resources::{pod, resource};
-use agent_translate::NewNetworkPolicies;
+use agent_translate::NewPolicies;
 use federation_model::testing::parse;
 use federation_testkit::ca::bundles;
 use serde_json::json;
@@ -53,8 +53,8 @@ impl Client {
         self.handshakes.lock().unwrap().len()
     }
 
-    async fn set_new_policies(&mut self, policies: NewNetworkPolicies) {
-        self.sidecar.translator.set_new_network_policies(policies);
+    async fn set_new_policies(&mut self, policies: NewPolicies) {
+        self.sidecar.translator.set_new_policies(policies);
         self.sidecar.publish(&[]).await;
     }
 }
@@ -67,33 +67,48 @@ async fn occasional_requests_share_a_handshake_until_a_network_policy_changes() 
 
     // The namespace has no Envoy, and no service that the client calls.
     client
-        .set_new_policies(NewNetworkPolicies {
+        .set_new_policies(NewPolicies {
             ingress: ["other".into()].into(),
             egress: ["other".into()].into(),
+            telemetry: ["other".into()].into(),
         })
         .await;
     assert_eq!(client.request_and_pause().await, 1);
 
     client
-        .set_new_policies(NewNetworkPolicies {
+        .set_new_policies(NewPolicies {
             ingress: ["demo".into()].into(),
-            ..NewNetworkPolicies::default()
+            ..NewPolicies::default()
         })
         .await;
     assert_eq!(client.request_and_pause().await, 2);
     assert_eq!(client.request_and_pause().await, 3);
 
-    client.set_new_policies(NewNetworkPolicies::default()).await;
+    client.set_new_policies(NewPolicies::default()).await;
     assert_eq!(client.request_and_pause().await, 4);
     assert_eq!(client.request_and_pause().await, 4);
 
     client
-        .set_new_policies(NewNetworkPolicies {
+        .set_new_policies(NewPolicies {
             egress: ["demo".into()].into(),
-            ..NewNetworkPolicies::default()
+            ..NewPolicies::default()
         })
         .await;
     assert_eq!(client.request_and_pause().await, 5);
+}
+
+#[tokio::test]
+async fn changed_telemetry_ends_a_kept_connection() {
+    let mut client = Client::start().await;
+    assert_eq!(client.request_and_pause().await, 1);
+
+    client
+        .set_new_policies(NewPolicies {
+            telemetry: ["demo".into()].into(),
+            ..NewPolicies::default()
+        })
+        .await;
+    assert_eq!(client.request_and_pause().await, 2);
 }
 
 #[tokio::test]
