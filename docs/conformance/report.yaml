@@ -263,5 +263,5 @@ total: 27
 implementation:
     organization: Isthmus
     project: Isthmus
-    version: 0.4.0
+    version: 0.5.0
     url: ""
