@@ -1,4 +1,4 @@
-"""Prints the latency that each path adds to a request through a plain Service. Needs a release build."""
+"""Prints the latency that each path adds to a request through a plain Service. Needs an optimized build."""
 
 from statistics import quantiles
 
