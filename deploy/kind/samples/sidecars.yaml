@@ -26,7 +26,7 @@ spec:
           image: isthmus-sample:kind
           command: [isthmus-lab, backend, --listen, "0.0.0.0:8080", --cluster, east, --service, web, --pod, web]
           ports: [{name: http, containerPort: 8080}]
-          startupProbe: {httpGet: {path: /started, port: http}, periodSeconds: 1}
+          startupProbe: {httpGet: {path: /started, port: http}, periodSeconds: 1, timeoutSeconds: 5, failureThreshold: 60}
           readinessProbe: {httpGet: {path: /ready, port: http}, periodSeconds: 1, timeoutSeconds: 5, failureThreshold: 1}
           livenessProbe: {tcpSocket: {port: 8080}, periodSeconds: 1, timeoutSeconds: 5, failureThreshold: 1}
 ---

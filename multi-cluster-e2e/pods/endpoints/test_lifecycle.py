@@ -15,6 +15,19 @@ pytestmark = pytest.mark.usefixtures("sidecar_pods")
 IMPORTED_PLAIN = host("server", PLAIN, "clusterset")
 # For each user, and all sidecars have the same one.
 DEFAULT_INOTIFY_INSTANCES = 128
+# Prints the sidecar's answers to the first probe of its pod. The arguments are the address of the pod and the probed port.
+PROBE_BEFORE_AND_AFTER_LISTEN = """
+import http.client, socket, sys
+
+def probe():
+    connection = http.client.HTTPConnection(sys.argv[1], 15100)
+    connection.request("GET", "/")
+    print(connection.getresponse().status)
+
+probe()
+with socket.create_server(("", int(sys.argv[2]))):
+    probe()
+"""
 
 
 def get(path: str, **more: object) -> Json:
@@ -57,6 +70,15 @@ def test_probes_have_the_same_results_with_a_sidecar() -> None:
     with applied(strict, *(deployment("probed", namespace, container(), *probed) for namespace in (PLAIN, MESHED))):
         for namespace in (PLAIN, MESHED):
             wait_for(partial(wrong, namespace), [], seconds=90)
+
+
+def test_tcp_probe_passes_as_soon_as_its_port_is_open() -> None:
+    probed = container(command=["sleep", "infinity"], readinessProbe={"tcpSocket": {"port": TCP}})
+    with applied(deployment("opening", MESHED, probed)):
+        wait_for(partial(pod_field, MESHED, "opening", "status.containerStatuses[0].started"), "true", seconds=90)
+        address = pod_field(MESHED, "opening", "status.podIP")
+        command = ("python3", "-c", PROBE_BEFORE_AND_AFTER_LISTEN, address, str(TCP))
+        assert kubectl("-n", MESHED, "exec", "deployment/opening", "-c", "app", "--", *command).split() == ["503", "200"]
 
 
 @pytest.mark.slow

@@ -14,6 +14,12 @@ const SCRIPT: &str = include_str!("http_probe.lua");
 const HTTP: &str = "probe_http";
 const HTTPS: &str = "probe_https";
 
+/// How often Envoy checks the port of a TCP probe while it is closed.
+const CLOSED_PORT_INTERVAL: &str = "0.1s";
+/// Each answer to a TCP probe waits this long, so that a closed port is checked again first.
+/// Otherwise, a liveness probe right after the startup probe could restart a healthy container.
+const TCP_ANSWER_DELAY: &str = "0.2s";
+
 fn name(port: u16) -> String {
     format!("probe_{port}")
 }
@@ -54,6 +60,11 @@ fn grpc_handler(name: &str) -> Value {
 
 /// Answers each request with the result of [`tcp_check`], and forwards none.
 fn tcp_handler(name: &str) -> Value {
+    let delay = json!({
+        "delay": { "fixed_delay": TCP_ANSWER_DELAY, "percentage": { "numerator": 100 } },
+    });
+    let delay = filter("envoy.filters.http.fault", "fault.v3.HTTPFault", delay);
+
     let config = json!({
         "pass_through_mode": false,
         "cluster_min_healthy_percentages": { name: { "value": 100 } },
@@ -65,7 +76,7 @@ fn tcp_handler(name: &str) -> Value {
         config,
     );
 
-    manager(name, "/", vec![health_check])
+    manager(name, "/", vec![delay, health_check])
 }
 
 /// The HTTP probes share their clusters, and each other probe has its own.
@@ -120,12 +131,12 @@ fn http_cluster(name: &str) -> Value {
     with_protocol(cluster, "http_protocol_options")
 }
 
-/// An open port gets as many connections as from a kubelet. A closed one is checked every second.
+/// An open port gets as many connections as from a kubelet.
 fn tcp_check(period_seconds: u64) -> Value {
     json!([{
         "timeout": "1s",
-        "interval": "1s",
-        "no_traffic_interval": "1s",
+        "interval": CLOSED_PORT_INTERVAL,
+        "no_traffic_interval": CLOSED_PORT_INTERVAL,
         "no_traffic_healthy_interval": format!("{period_seconds}s"),
         "unhealthy_threshold": 1,
         "healthy_threshold": 1,
