@@ -80,6 +80,10 @@ def collectors(mesh: None) -> Iterator[None]:
     It removes the shared pods. After the transparency test, these have 30,000 series, which overload Prometheus on two cores.
     """
     resources.tear_down()
+    # The namespaces of the previous module can still be terminating.
+    for cluster in clusters():
+        kubectl("delete", "namespace", "observability", STORE, "--ignore-not-found", cluster=cluster)
+
     run(DEPLOY / "kind/telemetry/deploy.sh")
     yield
     for cluster in clusters():
