@@ -113,7 +113,8 @@ SOAK_IN_SHARED_LAB = [
     on_pods("monitoring"),
     on_pods("flagger"),
     on_pods("alerts"),
-    on_pods("outages"),
+    # It rotates the CA that the agent of west creates, and `slow-disruption` leaves a CA from a Secret behind.
+    on_pods("outages", lab=Lab.OWN),
     on_pods("large-mesh"),
     with_software("metallb", "METALLB"),
     with_software("cert-manager", "CERT_MANAGER"),

@@ -5,7 +5,7 @@ from functools import partial
 import pytest
 
 from support.components import AGENT, GATEWAY, SERVER, wait_rolled_out, without_api_servers, without_servers
-from support.lab import POOL, docker, nodes, wait_for
+from support.lab import POOL, docker, nodes, replace_pods, wait_for
 from support.sample import ECHO, answers, wait_for_new_export
 
 pytestmark = pytest.mark.usefixtures("sample_pods")
@@ -77,3 +77,7 @@ def test_imports_outlast_crashes_without_any_control_plane() -> None:
         assert answers(ECHO) == {"west"}
         kill_under_load(GATEWAY, ATTEMPTS)
     wait_for_new_export()
+
+    # CoreDNS watches the API server again only after a backoff, so it would miss the Services of the next test.
+    for cluster in CLUSTERS:
+        replace_pods("kube-system", "coredns", cluster)
