@@ -60,12 +60,7 @@ impl NamedGateway {
     /// The addresses that this name had in an earlier registration.
     fn published_in(&self, last: &Cluster) -> BTreeSet<IpAddr> {
         if last.named_gateways.is_empty() {
-            // Releases before 0.3 store only addresses.
-            let addresses = last.gateways.iter().map(|gateway| gateway.address);
-            return addresses
-                .filter(|it| it.port() == self.port.get())
-                .map(|it| it.ip())
-                .collect();
+            return self.published_without_name(last);
         }
 
         let same = last
@@ -74,6 +69,15 @@ impl NamedGateway {
             .find(|named| named.host == self.host);
         same.map(|named| named.published.clone())
             .unwrap_or_default()
+    }
+
+    /// Releases before 0.3 store only addresses, so each address with this port counts.
+    fn published_without_name(&self, last: &Cluster) -> BTreeSet<IpAddr> {
+        let addresses = last.gateways.iter().map(|gateway| gateway.address);
+        addresses
+            .filter(|it| it.port() == self.port.get())
+            .map(|it| it.ip())
+            .collect()
     }
 }
 

@@ -134,16 +134,19 @@ impl ConnectRequest {
 
         Ok(Self {
             target: sni::parse_host(host, port)?,
-            // A gateway before release 0.3 takes the tag in its configuration for a part of the
-            // subset.
-            subset: ClusterTag::strip(header(SUBSET_HEADER).unwrap_or_default())
-                .1
-                .to_ascii_lowercase(),
+            subset: without_tag(header(SUBSET_HEADER).unwrap_or_default()).to_ascii_lowercase(),
             transport,
             client: header(FORWARDED).and_then(client),
             workload: header(WORKLOAD).and_then(parse_workload),
         })
     }
+}
+
+/// A gateway before release 0.3 takes the tag in its configuration for a part of the subset, and
+/// sends both.
+fn without_tag(subset: &str) -> &str {
+    let (_tag, subset) = ClusterTag::strip(subset);
+    subset
 }
 
 fn parse_workload(text: &str) -> Option<String> {

@@ -92,23 +92,14 @@ impl State {
             || self.first_seen_of_new_export(&new.service, at),
             |p| p.first_seen,
         );
-        let recovery = match present {
-            None => Recovery::Stable,
-            Some(present) if self.supports_claims() => present.recovery_of(new, at),
-            // A server of release 0.4 must compute the same state.
-            Some(present) => present
-                .recovery
-                .observe_endpoints(present.ready(), new.ready(), at),
-        };
         let mut stored = Export {
             first_seen,
-            recovery,
+            recovery: present.map_or(Recovery::Stable, |present| present.recovery_of(new, at)),
             active: self.resolve_claim(new, changed),
-            is_terminating: new.is_terminating && self.supports_claims(),
             ..new.clone()
         };
         if !self.supports_claims() {
-            stored.routes.clear();
+            stored = as_release_0_4_stores(stored, present.map(Arc::as_ref), at);
         }
 
         let unchanged = present.is_some_and(|present| present.same_content(&stored));
@@ -179,6 +170,18 @@ impl State {
         changed.push(ItemKey::Vip(service.clone()));
         Ok(())
     }
+}
+
+/// Until all servers are upgraded, each must compute the same state as a server of release 0.4.
+fn as_release_0_4_stores(mut export: Export, present: Option<&Export>, at: UnixMillis) -> Export {
+    if let Some(present) = present {
+        export.recovery = present
+            .recovery
+            .observe_endpoints(present.ready(), export.ready(), at);
+    }
+    export.is_terminating = false;
+    export.routes.clear();
+    export
 }
 
 fn stale(service: &ServiceId, given: Generation, present: Generation) -> Rejection {

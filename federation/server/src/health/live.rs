@@ -119,12 +119,7 @@ impl LiveMeasurements {
         let report_age = u32::try_from(cluster.received_at.elapsed().as_millis()).ok()?;
         link.age_ms = link.age_ms.map(|age| age.saturating_add(report_age));
 
-        // Releases before 0.5 report neither the age nor the recent loss.
-        if link.age_ms.is_none()
-            && let Some(input) = cluster.measurements.inputs.links.get(to)
-        {
-            link.loss_percent = input.loss_percent;
-        }
+        add_missing_loss(&mut link, &cluster.measurements, to);
         Some(link)
     }
 
@@ -325,6 +320,16 @@ impl LiveMeasurements {
 
             changed
         });
+    }
+}
+
+/// Releases before 0.5 report neither the age nor the recent loss of a link. Their inputs for
+/// failover have a loss too.
+fn add_missing_loss(link: &mut LinkSample, measurements: &Measurements, to: &ClusterId) {
+    if link.age_ms.is_none()
+        && let Some(input) = measurements.inputs.links.get(to)
+    {
+        link.loss_percent = input.loss_percent;
     }
 }
 
