@@ -96,3 +96,25 @@ fn has_envoys(workloads: &Workloads, namespace: &str) -> bool {
     let mut pods = workloads.in_namespace(&namespace);
     pods.any(|pod| matches!(pod.mode, DataPlaneMode::Sidecar | DataPlaneMode::Gateway))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn after_new_telemetry(namespace: &str) -> ShortPools {
+        let mut step = PoolStep::default();
+        step.new_policies.telemetry.insert(namespace.into());
+
+        let root = "isthmus-system".parse().unwrap();
+        step.update(&Table::default(), &Workloads::default(), &root)
+    }
+
+    #[test]
+    fn new_telemetry_affects_other_namespaces_only_from_a_root_namespace() {
+        let shop = "shop".parse().unwrap();
+
+        assert!(after_new_telemetry("shop").contains(&shop));
+        assert!(after_new_telemetry("isthmus-system").contains(&shop));
+        assert!(!after_new_telemetry("billing").contains(&shop));
+    }
+}
