@@ -11,7 +11,7 @@ import pytest
 from support import kind, resources
 from support.cli import EAST, WEST, isthmus
 from support.components import AGENT, GATEWAY, helm, images, pods_of, wait_rolled_out
-from support.lab import MESHED, STATE, SYSTEM, apply, kubectl, node_address, replace_pods, wait_for, wait_ready
+from support.lab import MESHED, STATE, SYSTEM, apply, kubectl, node_address, replace_pods, run, wait_for, wait_ready
 from support.load import load, set_up
 
 CLUSTERS = ("east", "west")
@@ -51,10 +51,13 @@ def direct_services() -> int:
     return len(kubectl("get", "services", "--all-namespaces", "-l", "isthmus.dev/direct", "-o", "name").split())
 
 
+def as_administrator() -> tuple[str, str]:
+    return f"--servers={node_address('east')}:30400", f"--identity={STATE}/ca/admin"
+
+
 def upgrade() -> str:
     """To the image with the current build."""
-    server = node_address("east")
-    output = isthmus("upgrade", EAST, WEST, "--set=image.tag=next", f"--servers={server}:30400", f"--identity={STATE}/ca/admin")
+    output = isthmus("upgrade", EAST, WEST, "--set=image.tag=next", *as_administrator())
     for cluster in CLUSTERS:
         wait_rolled_out(cluster)
     return output
@@ -92,3 +95,8 @@ def test_new_sidecars_work_after_a_second_upgrade() -> None:
     with load() as results:
         replace_pods(SYSTEM, AGENT)
     assert not results.failures
+
+
+def test_script_needs_no_force_to_remove_the_only_exporter() -> None:
+    removed = run("isthmus", "clusters", "remove", "west", *as_administrator())
+    assert "warning: the removal of west would leave clients without a target" in removed.stderr
