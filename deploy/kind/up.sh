@@ -179,6 +179,9 @@ began=$(now)
 prepare() { in_cluster "$1" apply --server-side --force-conflicts -f "$here/namespace.yaml" >/dev/null; }
 # The tag does not change between builds, so the image id in an annotation triggers the rollout.
 image_id=$(docker image inspect --format '{{.Id}}' isthmus:kind)
+# The CLI contains the chart, which rejects the values of a later release. So use the values of the checkout that has built the CLI.
+lab_values=$binaries/../../deploy/kind/values.yaml
+[ -f "$lab_values" ] || lab_values=$here/values.yaml
 # values_of CLUSTER: its chart values for --set.
 values_of() {
     # So that the lab has both kinds.
@@ -196,7 +199,7 @@ add() {
     elif [ -n "$relays" ]; then
         set -- "$@" --relays "$(printf %s "$relays" | tr ' ' ,)"
     fi
-    "$state/isthmus" "$@" --context "kind-$cluster" --values "$here/values.yaml" \
+    "$state/isthmus" "$@" --context "kind-$cluster" --values "$lab_values" \
         ${telemetry:+--values "$telemetry/values.yaml"} ${values_file:+--values "$values_file"} \
         --set "$(values_of "$cluster")" >"$state/$cluster.log" 2>&1 ||
         fail "isthmus $1 failed in $cluster: $(cat "$state/$cluster.log")"
