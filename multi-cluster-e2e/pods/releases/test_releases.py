@@ -17,6 +17,8 @@ from support.load import load, set_up
 CLUSTERS = ("east", "west")
 # Releases 0.3, 0.2 and 0.1, with the share of the requests that an upgrade may fail. db25686 has a single agent.
 RELEASES = {"4688807e": 0.0, "ba4e20ca": 0.0, "db25686": 0.02}
+# Release 0.1 records no command set, so only its age distinguishes such a clusterset from a new installation.
+NEW_INSTALLATION_SECONDS = 10 * 60
 pytestmark = pytest.mark.soak
 
 
@@ -24,6 +26,8 @@ pytestmark = pytest.mark.soak
 def release(request: pytest.FixtureRequest, lab: kind.Lab) -> str:
     checkout = kind.build_release(request.param)
     lab.create(*"--clusters east,west --workers west=1 --set gateway.drainSeconds=30 --release".split(), checkout)
+    created = time.monotonic()
+
     lab.offer_as_upgrade()
     resources.prepare_nodes()
     set_up()
@@ -32,6 +36,9 @@ def release(request: pytest.FixtureRequest, lab: kind.Lab) -> str:
         for cluster in CLUSTERS:
             kubectl("-n", MESHED, "delete", "peerauthentication/load", cluster=cluster)
     apply(resources.admitting("west", MESHED, SYSTEM, MESHED))
+
+    if request.param == "db25686":
+        time.sleep(max(0, created + NEW_INSTALLATION_SECONDS - time.monotonic()))
     return str(request.param)
 
 
