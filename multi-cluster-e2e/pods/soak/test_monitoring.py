@@ -42,7 +42,9 @@ def test_requests_are_counted_exactly() -> None:
         send(REMOTE_PLAIN, imported, 200, 20)
         # The graph also counts the first connections.
         meshed = {f"{MESHED}/client@{cluster}": (1001, 100_000 // 1001, "mtls") for cluster in ("east", "west")}
-        wait_for(served, meshed | {"/@": (30, 0, "plaintext"), f"{PLAIN}/client@east": (21, 0, "gateway")})
+        # The server's sidecar reports the clients without a proxy, and cannot name their workloads.
+        unnamed = {"/@": (30, 0, "plaintext"), "/@east": (21, 0, "gateway")}
+        wait_for(served, meshed | unnamed)
 
 
 def test_east_west_gateways_count_for_pods_without_a_sidecar() -> None:
