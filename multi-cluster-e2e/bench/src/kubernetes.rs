@@ -90,7 +90,7 @@ pub async fn measure(options: &Options) -> anyhow::Result<Vec<BenchResult>> {
     let results = measured?;
     let Some(program) = &options.istiod else {
         eprintln!(
-            "skipped the comparison with istiod; set ISTIOD to the path of a pilot-discovery"
+            "skipped the comparison with istiod; set ISTIOD to the directory of pilot-discovery"
         );
         return Ok(results);
     };

@@ -35,8 +35,8 @@ Examples:
   isthmus-bench propagation -n 100      time until an export can be used in another cluster
   isthmus-bench propagation --kubernetes -n 200
                                         time from one API server to the Envoy of another cluster
-  ISTIOD=/opt/pilot-discovery isthmus-bench propagation --kubernetes
-                                        the same, compared with istiod
+  ISTIOD=/opt/istio isthmus-bench propagation --kubernetes
+                                        the same, compared with /opt/istio/pilot-discovery
   isthmus-bench plan                    time to plan one change in a clusterset of 250 clusters
   isthmus-bench failover -n 50          failover time and failed requests
   isthmus-bench failover --geo          spill-over, evacuation and global DNS at a round trip of 80 ms
@@ -293,7 +293,8 @@ fn run(arguments: &Arguments) -> anyhow::Result<()> {
                 ..
             } => {
                 let samples = usize::try_from(samples)?;
-                let istiod = std::env::var_os("ISTIOD").map(PathBuf::from);
+                let istiod = std::env::var_os("ISTIOD")
+                    .map(|directory| PathBuf::from(directory).join("pilot-discovery"));
                 kubernetes::measure(&Options {
                     services,
                     endpoints,
