@@ -37,6 +37,12 @@ impl Outages {
     /// changed.
     pub(super) fn update(&mut self, proxy: &Arc<ProxyState>, config: &GatewayConfig) -> bool {
         let outages = proxy.health.outages();
+        for (key, trial) in &self.trials {
+            if !outages.contains_key(key) {
+                trial.report_recovery(proxy);
+            }
+        }
+
         let previous_ports = mem::take(&mut self.ports);
         let mut previous_trials = mem::take(&mut self.trials);
         if outages.is_empty() {

@@ -81,6 +81,16 @@ impl Trial {
     pub(super) fn confirms_outage(&self) -> bool {
         matches!(self.subject, Subject::Gateway(_)) || self.has_failed.load(Ordering::Relaxed)
     }
+
+    /// Reports that the target accepts connections again. A connection from another cluster can
+    /// show that before the next attempt does. Without this report, the failed attempts would be
+    /// the last news about an import that has no clients in this cluster.
+    pub(super) fn report_recovery(&self, proxy: &ProxyState) {
+        if let Subject::Endpoint(port, target) = &self.subject {
+            let recorder = &proxy.traffic.recorder;
+            recorder.trial(&port.service, &target.cluster, true);
+        }
+    }
 }
 
 /// On their own, the probes of a failing gateway back off.

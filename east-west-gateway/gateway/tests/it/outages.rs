@@ -5,16 +5,20 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use agent_data_plane::{Target, Via};
+use federation_model::traffic::TrafficReport;
 use federation_testkit::addresses::unused_address;
 use federation_testkit::eventually;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::time::{sleep, timeout};
 
 use crate::backends;
 use crate::balancer::Balancer;
 use crate::clients::send_and_read;
 use crate::failover::{exporter, importer};
 use crate::fake_agent::FakeAgent;
-use crate::fixture::{DEADLINE, TestGateway, TestPki, local, outbound, port, through_gateway};
+use crate::fixture::{
+    DEADLINE, TestGateway, TestPki, local, outbound, port, route, through_gateway,
+};
 
 const REFUSING: &str = "isthmus_gateway_egress_listeners{state=\"refusing\"}";
 
@@ -113,4 +117,53 @@ async fn port_refuses_while_its_only_cluster_is_unreachable() {
         send_and_read(&mut stream, "x").await.ok()
     };
     assert_eq!(eventually(DEADLINE, answer).await.unwrap(), "there:x");
+}
+
+#[tokio::test]
+async fn recovery_is_reported_also_if_another_cluster_notices_it_first() {
+    let pki = TestPki::new();
+    let endpoint = SocketAddr::new(unused_address(), 18_000);
+    let own_import = SocketAddr::new(unused_address(), 18_089);
+    let echo = port("demo/echo", 80);
+
+    let mut config = pki.config("west");
+    let own_target = Target {
+        cluster: config.trust.cluster.clone(),
+        ..local(endpoint)
+    };
+    config
+        .ingress
+        .insert(echo.clone(), route(&["*"], false, &[endpoint]));
+    config.egress.insert(
+        port("demo/echo", own_import.port()),
+        outbound(own_import.ip(), vec![vec![own_target]]),
+    );
+
+    let agent = FakeAgent::start(&pki, "v1", &config).await;
+    let directory = tempfile::tempdir().unwrap();
+    let west = TestGateway::start(&agent.address, directory.path()).await;
+    west.ready().await;
+    let remote = through_gateway(west.addresses.ingress, "west", &echo);
+    let (_east, import) = importer(&pki, 18_090, vec![remote]).await;
+
+    let mut first = TcpStream::connect(own_import).await.unwrap();
+    send_and_read(&mut first, "x").await.unwrap_err();
+    assert_refusing(&west, own_import).await;
+
+    // The listener closes halfway between two attempts. The client must come soon after one, so
+    // that the gateway ends the trial before the next.
+    sleep(Duration::from_millis(120)).await;
+
+    let server = TcpListener::bind(endpoint).await.unwrap();
+    let _client = TcpStream::connect(import).await.unwrap();
+    let _accepted = server.accept().await.unwrap();
+
+    let mut reports = agent.traffic.clone();
+    let reported = reports.wait_for(|reports| reports.iter().any(has_successful_trial));
+    timeout(DEADLINE, reported).await.unwrap().unwrap();
+}
+
+fn has_successful_trial(report: &TrafficReport) -> bool {
+    let mut imports = report.imports.values();
+    imports.any(|stats| stats.trials > stats.failed_trials)
 }
