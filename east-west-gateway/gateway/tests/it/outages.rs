@@ -9,7 +9,6 @@ use federation_model::traffic::TrafficReport;
 use federation_testkit::addresses::unused_address;
 use federation_testkit::eventually;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::{sleep, timeout};
 
 use crate::backends;
 use crate::balancer::Balancer;
@@ -150,17 +149,16 @@ async fn recovery_is_reported_also_if_another_cluster_notices_it_first() {
     send_and_read(&mut first, "x").await.unwrap_err();
     assert_refusing(&west, own_import).await;
 
-    // The listener closes halfway between two attempts. The client must come soon after one, so
-    // that the gateway ends the trial before the next.
-    sleep(Duration::from_millis(120)).await;
+    // The endpoint listens only while a client of east connects, so the trial hardly finds it.
+    let is_reported = async || {
+        let server = TcpListener::bind(endpoint).await.unwrap();
+        if let Ok(_client) = TcpStream::connect(import).await {
+            server.accept().await.unwrap();
+        }
 
-    let server = TcpListener::bind(endpoint).await.unwrap();
-    let _client = TcpStream::connect(import).await.unwrap();
-    let _accepted = server.accept().await.unwrap();
-
-    let mut reports = agent.traffic.clone();
-    let reported = reports.wait_for(|reports| reports.iter().any(has_successful_trial));
-    timeout(DEADLINE, reported).await.unwrap().unwrap();
+        agent.traffic.borrow().iter().any(has_successful_trial)
+    };
+    eventually(DEADLINE, is_reported).await.unwrap();
 }
 
 fn has_successful_trial(report: &TrafficReport) -> bool {
