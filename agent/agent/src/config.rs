@@ -27,8 +27,8 @@ use agent_dns::authoritative::AuthoritativeOptions;
 use agent_imports::VipView;
 use agent_objects::GLOBAL_NAMESPACE;
 use agent_policy::ClusterDomain;
-use agent_translate::MeshSettings;
 use agent_translate::ingress::global::GlobalHostSettings;
+use agent_translate::{MeshSettings, Proxies};
 use federation_client::Servers;
 use federation_kit::config::ConfigError;
 use federation_kit::exit::{Exit, Failure};
@@ -203,28 +203,32 @@ impl Config {
             })
     }
 
-    /// The settings of the translation; `None` if neither sidecars nor standalone Envoys are in the
-    /// mesh.
-    pub fn mesh_settings(&self) -> Option<MeshSettings> {
+    /// The settings of the translation.
+    pub fn mesh_settings(&self) -> MeshSettings {
         let settings = match self.kubernetes() {
-            Some(kubernetes) if kubernetes.sidecars.is_some() => kubernetes.mesh_settings(),
-            None if self.standalone_mesh => MeshSettings {
+            Some(kubernetes) => kubernetes.mesh_settings(),
+            None => MeshSettings {
                 root: GLOBAL_NAMESPACE.parse().into_iter().collect(),
                 ingress_namespace: if self.standalone_ingress {
                     GLOBAL_NAMESPACE.parse().ok()
                 } else {
                     None
                 },
+                proxies: Proxies::None,
                 ..MeshSettings::default()
             },
-            _ => return None,
         };
 
-        Some(MeshSettings {
+        MeshSettings {
             global_hosts: self.global_hosts.clone(),
             cluster_domain: self.cluster_domain.clone(),
+            proxies: if self.standalone_mesh {
+                Proxies::All
+            } else {
+                settings.proxies
+            },
             ..settings
-        })
+        }
     }
 
     /// The configuration of this replica, unless the agent runs alone.

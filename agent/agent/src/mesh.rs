@@ -43,8 +43,7 @@ pub(crate) struct MeshChannels {
     pub(crate) ingress: IngressInputs,
 }
 
-/// Starts to fetch JWKS. `None` if neither sidecars nor standalone Envoys are in the mesh.
-/// `objects` is set on Kubernetes.
+/// Starts to fetch JWKS, if there are proxies that verify tokens. `objects` is set on Kubernetes.
 pub(crate) fn start(
     config: &Config,
     data: &Arc<DataDir>,
@@ -52,10 +51,12 @@ pub(crate) fn start(
     objects: Option<watch::Receiver<Option<Arc<MeshObjects>>>>,
     jwks_failures: jwks::JwksFailures,
     Process { tasks, drain, .. }: &Process,
-) -> Result<Option<(MeshPlanner, MeshChannels)>, Failure> {
-    let Some(settings) = config.mesh_settings() else {
-        return Ok(None);
-    };
+) -> Result<(MeshPlanner, MeshChannels), Failure> {
+    let settings = config.mesh_settings();
+    if !settings.has_proxies() {
+        let (_, no_keys) = watch::channel(Arc::default());
+        return Ok(MeshPlanner::new(settings, objects, no_keys));
+    }
 
     let (keys, keys_seen) = watch::channel(jwks::saved::load(data));
     tasks.spawn(
@@ -79,5 +80,5 @@ pub(crate) fn start(
         ),
     );
 
-    Ok(Some(MeshPlanner::new(settings, objects, keys_seen)))
+    Ok(MeshPlanner::new(settings, objects, keys_seen))
 }

@@ -29,7 +29,6 @@ use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::readiness::ReadinessGate;
 use federation_model::{FederationView, Revision, UnixMillis};
-use futures::future::OptionFuture;
 use tokio::sync::watch;
 use tokio::task::yield_now;
 
@@ -72,8 +71,7 @@ pub(crate) struct Planner {
     pub(crate) exports: Exports,
     pub(crate) budget: ImportBudget,
     pub(crate) imports: ImportPlanner,
-    /// Set if Envoys follow routes and policies.
-    pub(crate) mesh: Option<MeshPlanner>,
+    pub(crate) mesh: MeshPlanner,
     /// Set on Kubernetes only.
     pub(crate) kubernetes: Option<KubernetesPlanner>,
 
@@ -170,15 +168,12 @@ impl Planner {
                 yield_now().await;
             }
 
-            if let Some(mesh) = &mut self.mesh {
-                mesh.follow_policies(&source);
-            }
+            self.mesh.follow_policies(&source);
 
-            if let Some(mesh) = &mut self.mesh
-                && let Some(config) = self.outputs.data_plane.current()
+            if let Some(config) = self.outputs.data_plane.current()
                 && !self.effective_view.delays_mesh()
             {
-                mesh.publish(&source, &config, started);
+                self.mesh.publish(&source, &config, started);
                 yield_now().await;
             }
 
@@ -209,7 +204,7 @@ impl Planner {
 
         tokio::select! {
             Ok(()) = self.source.changed() => {}
-            Some(()) = OptionFuture::from(self.mesh.as_mut().map(MeshPlanner::changed)) => {}
+            () = self.mesh.changed() => {}
             Ok(()) = self.view.changed() => {}
             Ok(()) = self.trust.changed() => {}
             () = self.peer_health.changed(deadline) => {}
@@ -224,7 +219,7 @@ impl Planner {
 
     fn local_view(&mut self, source: &Arc<SourceState>, view: &FederationView) -> Arc<LocalView> {
         let now = self.peer_health.now();
-        let local = self.exports.derive(source, view, self.mesh.as_mut(), now);
+        let local = self.exports.derive(source, view, &mut self.mesh, now);
         self.effective_view.effective.with_claims(&local, now)
     }
 

@@ -80,7 +80,7 @@ pub struct StatusPage {
     /// Why each JWKS cannot be fetched.
     pub jwks_failures: JwksFailures,
     /// The mesh, if it is enabled.
-    pub ir: Option<MeshReceiver>,
+    pub ir: MeshReceiver,
     /// The exports that do not fit into the memory for imports.
     pub over_budget: watch::Receiver<BTreeSet<agent_imports::budget::ExportKey>>,
     /// The gateways of this cluster.
@@ -126,7 +126,7 @@ impl StatusPage {
             merge(&mut page, json!({"kubernetes": kubernetes.render()}));
         }
 
-        let published = self.ir.as_ref().and_then(|ir| ir.borrow().clone());
+        let published = self.ir.borrow().clone();
         if let Some(published) = published.filter(|published| !published.ir.nodes.is_empty()) {
             merge(
                 &mut page,

@@ -168,6 +168,12 @@ impl ClientRules {
         self.denying_policies(client, own).is_none()
     }
 
+    /// Whether each client may call the service, whatever its identity is.
+    pub fn allow_all(&self) -> bool {
+        let has_unconditional_rule = |rules: &Vec<ClientRule>| rules.iter().any(Vec::is_empty);
+        self.deny.is_empty() && self.allow.iter().all(has_unconditional_rule)
+    }
+
     /// `None` if the client may call the service. The text is empty if the policies are unknown.
     pub fn denying_policies(&self, client: &SpiffeId, own: &TrustDomain) -> Option<&str> {
         let denial = self

@@ -1,6 +1,7 @@
 //! `/access/NAMESPACE/SERVICE?client=CLIENT`: whether a client is authorized for a service, and
-//! why. `/access` answers this for all services, and the clients that it names or that are in the
-//! cluster.
+//! why. `/access` answers this for all services, and the clients that it names or else those
+//! of the cluster and the gateways of the other clusters. `/client?client=CLIENT` says whether the
+//! pods of a local client have a proxy, without which they have no identity of their own.
 //!
 //! `CLIENT` is `none` (without mTLS), a SPIFFE id, `NAMESPACE/ACCOUNT`,
 //! `CLUSTER/NAMESPACE/ACCOUNT`, or `CLUSTER/none` (through the east-west gateway of that cluster).
@@ -10,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use agent_data_plane::ServicePortId;
-use agent_ir::{Ir, PortEndpoints};
+use agent_ir::{DataPlaneMode, Ir, PortEndpoints};
 use agent_policy::{
     AuthorizationPolicy, AuthorizationRule, Decision, Domain, PolicyAction, PolicyTarget, Verdict,
 };
@@ -20,7 +21,7 @@ use federation_trust::infra::gateway_id;
 use serde_json::{Value, json};
 
 use super::MAX_TEXT;
-use super::enforcement::{Traffic, decide};
+use super::enforcement::{Traffic, decide, decide_without_endpoints};
 
 /// The name of a client without mTLS.
 const NONE: &str = "none";
@@ -66,6 +67,29 @@ fn client(ir: &Ir, text: &str) -> Result<Option<SpiffeId>, String> {
     }
 }
 
+/// How many pods of a client have a proxy: `all`, `some` or `none`. It is `unknown` for a client of
+/// another cluster.
+pub(super) fn proxies(ir: &Ir, name: &str) -> Result<Value, String> {
+    let proxies = match client(ir, name)? {
+        Some(id) if *id.trust_domain() != ir.trust().trust_domain => "unknown",
+        Some(id) if ir.has_mesh => {
+            let pods = ir.workloads.iter();
+            let running = pods.filter(|pod| pod.id == id && !pod.addresses.is_empty());
+            let (without, with): (Vec<_>, Vec<_>) =
+                running.partition(|pod| pod.mode == DataPlaneMode::Outside);
+
+            // Without pods, the question is about a client that will have a proxy.
+            match (with.len(), without.len()) {
+                (_, 0) => "all",
+                (0, _) => "none",
+                _ => "some",
+            }
+        }
+        _ => "none",
+    };
+    Ok(json!({ "proxies": proxies }))
+}
+
 /// What the pods of a port decide, with their addresses.
 fn decisions(
     ir: &Ir,
@@ -79,15 +103,15 @@ fn decisions(
     let mut pods: BTreeMap<(String, &str, Option<&str>), BTreeSet<SocketAddr>> = BTreeMap::new();
     for target in port.endpoints() {
         let (Decision { verdict, reason }, enforced_by) = decide(target.address);
-        let verdict = match verdict {
-            Verdict::Allowed => "allowed",
-            Verdict::Denied => "refused",
-            Verdict::Depends => "depends",
-        };
-
-        pods.entry((reason, verdict, enforced_by))
+        pods.entry((reason, verdict_name(verdict), enforced_by))
             .or_default()
             .insert(target.address);
+    }
+
+    if pods.is_empty()
+        && let Some(Decision { verdict, reason }) = decide_without_endpoints(ir, id, client)
+    {
+        pods.insert((reason, verdict_name(verdict), Some("gateway")), [].into());
     }
 
     let render = |((reason, verdict, enforced_by), pods): (
@@ -97,6 +121,14 @@ fn decisions(
         json!({ "verdict": verdict, "reason": reason, "enforced_by": enforced_by, "pods": pods })
     };
     pods.into_iter().map(render).collect()
+}
+
+fn verdict_name(verdict: Verdict) -> &'static str {
+    match verdict {
+        Verdict::Allowed => "allowed",
+        Verdict::Denied => "refused",
+        Verdict::Depends => "depends",
+    }
 }
 
 /// The decisions for one service.
@@ -120,7 +152,8 @@ pub(super) fn check(
     Ok(json!({ "host": host, "client": client, "ports": ports.collect::<Vec<_>>() }))
 }
 
-/// The decisions for all services. Without names of clients, for those of the cluster.
+/// The decisions for all services. Without names of clients, for those of the cluster,
+/// and for the clients without a proxy in each other cluster.
 pub(super) fn matrix(ir: &Ir, names: &[String]) -> Result<Value, String> {
     let mut clients: BTreeSet<Option<SpiffeId>> = names
         .iter()
@@ -128,12 +161,16 @@ pub(super) fn matrix(ir: &Ir, names: &[String]) -> Result<Value, String> {
         .collect::<Result<_, _>>()?;
 
     if clients.is_empty() {
+        let trust = ir.trust();
+        let domains = trust.cluster_domains.keys();
+        let others = domains.filter(|domain| **domain != trust.trust_domain);
         clients = ir
             .workloads
             .iter()
             .filter(|pod| pod.mode.has_proxy() && !pod.addresses.is_empty())
             .map(|pod| Some(pod.id.clone()))
             .chain([None])
+            .chain(others.map(|domain| Some(gateway_id(domain))))
             .collect();
     }
 
@@ -163,7 +200,7 @@ pub fn reported_access(ir: &Ir) -> BTreeMap<ServiceId, Vec<RouteRule>> {
     {
         let pods = port
             .endpoints()
-            .filter_map(|target| ir.workloads.peer(target.address.ip()));
+            .filter_map(|target| ir.workloads.at(target.address.ip()));
         labels
             .entry(&id.service)
             .or_default()

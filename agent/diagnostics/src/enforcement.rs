@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 
 use agent_ambient::{Federation, Hop, Member};
-use agent_data_plane::{Admission, Denial, ServicePortId};
+use agent_data_plane::{Admission, Denial, ExportedPort, ServicePortId};
 use agent_ir::{Ir, Workload};
 use agent_policy::{
     Call, Connection, Decision, Decrypted, Domain, Sent, TcpPort, TlsHost, Verdict,
@@ -30,7 +30,7 @@ pub(super) fn decide(
     traffic: Traffic<'_>,
 ) -> (Decision, Option<&'static str>) {
     let trust = ir.trust();
-    let export = ir.clusterset.exports.get(id);
+    let export = export_of(ir, id, endpoint);
     let own = &trust.trust_domain;
     let port = NonZeroU16::new(endpoint.port()).unwrap_or(id.port);
     let request = traffic.request.map(|request| {
@@ -65,26 +65,20 @@ pub(super) fn decide(
 
     let remote = client.filter(|client| client.trust_domain() != own);
     let is_end_to_end = export.is_some_and(|export| export.is_end_to_end(&endpoint));
-    let at_gateway = match (remote, export) {
-        (None, _) => Ok(()),
-        (Some(client), Some(export)) if !is_end_to_end => export.authorize(trust, client),
-        (client, _) => trust.admit(Admission {
-            client,
-            scope: export.map(|export| &export.scope),
-            ..Admission::default()
-        }),
-    };
-    if let Err(denial) = at_gateway {
-        let mut reason = denial.to_string();
-        if let (Denial::GatewayPolicy, Some(client), Some(export)) = (denial, remote, export)
-            && let Some(policies) = export.clients.denying_policies(client, own)
-        {
-            reason = format!("{reason}: {policies}");
-        }
-        return (decision(Verdict::Denied, &reason), Some("gateway"));
+    if let Some(client) = remote
+        && let Some(denial) = denial_at_gateway(ir, export, client, is_end_to_end)
+    {
+        return (denial, Some("gateway"));
     }
 
     let Some(pod) = ir.workloads.peer(endpoint.ip()) else {
+        let is_closed =
+            export.is_some_and(|it| !it.clients.allow_all() && !it.endpoints.contains(&endpoint));
+        if remote.is_some() && is_end_to_end && is_closed {
+            let reason =
+                "AuthorizationPolicies apply, but EndToEnd hides the client from the gateway";
+            return (decision(Verdict::Denied, reason), Some("gateway"));
+        }
         return decide_without_proxy(remote.is_some(), is_end_to_end);
     };
 
@@ -95,6 +89,52 @@ pub(super) fn decide(
         client
     };
     decide_at_pod(ir, pod, id, call(client, app == AppProtocol::Tcp))
+}
+
+/// The denial of a client of another cluster by a port that has no ready endpoint.
+pub(super) fn decide_without_endpoints(
+    ir: &Ir,
+    id: &ServicePortId,
+    client: Option<&SpiffeId>,
+) -> Option<Decision> {
+    let client = client.filter(|client| *client.trust_domain() != ir.trust().trust_domain)?;
+    let export = ir.clusterset.exports.get(id);
+    denial_at_gateway(ir, export, client, export.is_some_and(|it| it.end_to_end))
+}
+
+/// The export of the port, or else of the single pod of a headless Service.
+fn export_of<'a>(ir: &'a Ir, id: &ServicePortId, endpoint: SocketAddr) -> Option<&'a ExportedPort> {
+    let of_pod = ir.pod_exports.get(&endpoint.ip()).into_iter().flatten();
+    let of_port = of_pod.filter(|(_, ports)| ports.contains(&endpoint.port()));
+    let mut ids = [id].into_iter().chain(of_port.map(|(id, _)| id));
+    ids.find_map(|id| ir.clusterset.exports.get(id))
+}
+
+/// `None` if the east-west gateway admits this client of another cluster.
+fn denial_at_gateway(
+    ir: &Ir,
+    export: Option<&ExportedPort>,
+    client: &SpiffeId,
+    is_end_to_end: bool,
+) -> Option<Decision> {
+    let trust = ir.trust();
+    let admission = match export {
+        Some(export) if !is_end_to_end => export.authorize(trust, client),
+        _ => trust.admit(Admission {
+            client: Some(client),
+            scope: export.map(|export| &export.scope),
+            ..Admission::default()
+        }),
+    };
+
+    let denial = admission.err()?;
+    let mut reason = denial.to_string();
+    if let (Denial::GatewayPolicy, Some(export)) = (denial, export)
+        && let Some(policies) = export.clients.denying_policies(client, &trust.trust_domain)
+    {
+        reason = format!("{reason}: {policies}");
+    }
+    Some(decision(Verdict::Denied, &reason))
 }
 
 /// The decision for an endpoint that has neither a sidecar nor a node proxy.

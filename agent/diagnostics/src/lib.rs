@@ -47,9 +47,17 @@ pub fn pages(mesh: MeshReceiver, clients: PlaintextClients) -> Router {
     Router::new()
         .route("/routes/{namespace}/{name}", get(service_page))
         .route("/gateways/{namespace}/{name}", get(gateway_page))
+        .route("/plain-text", get(plaintext))
+        .with_state(mesh.clone())
+        .merge(access_pages(mesh))
+}
+
+/// The pages about authorization, which an agent without proxies has too.
+pub fn access_pages(mesh: MeshReceiver) -> Router {
+    Router::new()
         .route("/access/{namespace}/{name}", get(access_page))
         .route("/access", get(matrix_page))
-        .route("/plain-text", get(plaintext))
+        .route("/client", get(client_page))
         .with_state(mesh)
 }
 
@@ -123,9 +131,7 @@ async fn access_page(
     let service: ServiceId = service
         .parse()
         .map_err(|_| invalid(format!("{service} is no service")))?;
-    let [client] = take(&mut parameters, "client")
-        .try_into()
-        .map_err(|_| invalid("add the client: client=NAME"))?;
+    let client = take_client(&mut parameters)?;
 
     let source = take(&mut parameters, "address")
         .pop()
@@ -155,6 +161,20 @@ async fn matrix_page(mesh: State<MeshReceiver>, Query(mut parameters): Parameter
         .map_err(invalid)
 }
 
+async fn client_page(mesh: State<MeshReceiver>, Query(mut parameters): Parameters) -> Page {
+    let name = take_client(&mut parameters)?;
+    access::proxies(&*current(&mesh)?, &name)
+        .map(Json)
+        .map_err(invalid)
+}
+
+fn take_client(parameters: &mut Vec<(String, String)>) -> Result<String, Error> {
+    let [client] = take(parameters, "client")
+        .try_into()
+        .map_err(|_| invalid("add the client: client=NAME"))?;
+    Ok(client)
+}
+
 /// Removes the parameters with this name, and returns their values.
 fn take(parameters: &mut Vec<(String, String)>, name: &str) -> Vec<String> {
     parameters
@@ -165,6 +185,10 @@ fn take(parameters: &mut Vec<(String, String)>, name: &str) -> Vec<String> {
 
 /// The HTTP routes of imported services, for the federation servers. Long lists and texts are cut.
 pub fn reported(ir: &Ir) -> BTreeMap<(ServiceId, NonZeroU16), Vec<RouteRule>> {
+    if !ir.has_mesh {
+        return BTreeMap::new();
+    }
+
     let text = |text: &dyn Display| text.to_string().chars().take(MAX_TEXT).collect();
     let routes = ir.for_client(Client::UNKNOWN).routes();
     let ports = ir

@@ -58,7 +58,7 @@ pub use workload::{
 pub struct Ir {
     /// Trust domains, exports and imports.
     pub clusterset: Arc<Clusterset>,
-    /// False if it has only the clusterset and the backends of imports.
+    /// False if no proxy but the east-west gateways follows routes and policies.
     pub has_mesh: bool,
     /// All services with their ports and subsets.
     pub catalog: Arc<Catalog>,

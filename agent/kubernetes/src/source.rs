@@ -30,6 +30,7 @@ use std::sync::Arc;
 
 use agent_objects::ClusterDomain;
 use agent_objects::service_labels::LabelSettings;
+use agent_translate::RootNamespaces;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
 use federation_model::ServiceId;
@@ -43,10 +44,11 @@ pub use status::{SourceStatus, WatchState, WatchStatus};
 
 use self::discovery::{Discovery, Routes};
 use self::feeds::FeedSenders;
-use self::kinds::{Nodes, Pods, kinds};
+use self::kinds::{Nodes, kinds};
 use self::message::OffReason;
 use self::metrics::Metrics;
 use self::publisher::Publisher;
+use self::snapshot::EndpointOwners;
 use self::watch::{WatchPath, Watcher};
 
 /// Messages that may wait for the publisher. If there are more, the watches wait.
@@ -57,8 +59,10 @@ const QUEUE: usize = 1024;
 pub struct SourceOptions {
     /// The Service of this cluster's gateways.
     pub gateway_service: Option<ServiceId>,
-    /// Whether sidecars need all Services and the pods with a sidecar.
+    /// Whether the agent configures proxies in pods. Services and pods are watched in any case.
     pub sidecars: bool,
+    /// The namespaces whose Services may list the pods of all namespaces.
+    pub root: RootNamespaces,
     pub cluster_domain: ClusterDomain,
     pub labels: LabelSettings,
     /// The file of the snapshot.
@@ -78,6 +82,7 @@ pub struct KubernetesSource {
     client: Client,
     options: SourceOptions,
     publisher: Publisher,
+    owners: EndpointOwners,
     status: SourceStatus,
 }
 
@@ -116,12 +121,14 @@ impl KubernetesSource {
         let status = SourceStatus::default();
         let metrics = Metrics::register(registry);
         let publisher = Publisher::new(&options, snapshot, senders, status.clone(), metrics);
+        let owners = EndpointOwners::new(options.root.clone(), feeds.mesh.clone());
 
         Ok((
             Self {
                 client,
                 options,
                 publisher,
+                owners,
                 status,
             },
             feeds,
@@ -144,9 +151,6 @@ impl KubernetesSource {
             let resource = kind.resource();
             let (sender, route) = channel::channel(match resource {
                 resource if *resource == Nodes::RESOURCE => WatchPath::Off(OffReason::NotNeeded),
-                resource if *resource == Pods::RESOURCE && !self.options.sidecars => {
-                    WatchPath::Off(OffReason::NotNeeded)
-                }
                 resource if resource.is_built_in() => WatchPath::At(resource.path("v1").into()),
                 _ => WatchPath::Unknown,
             });
@@ -175,7 +179,12 @@ impl KubernetesSource {
         tasks.spawn(Discovery::new(self.client, Arc::clone(&routes), out, rediscover).run());
 
         let (live, live_states) = channel::channel(None);
-        let keeping = snapshot::keep(self.options.snapshot, live_states, drain.clone());
+        let keeping = snapshot::keep(
+            self.options.snapshot,
+            live_states,
+            self.owners,
+            drain.clone(),
+        );
         let publishing = self.publisher.run(messages, routes, live);
         tokio::pin!(publishing);
         tokio::pin!(keeping);

@@ -21,6 +21,7 @@ pub use respond::{Call, Fault};
 pub const NAMESPACES: &str = "/api/v1/namespaces";
 pub const SERVICES: &str = "/api/v1/services";
 pub const SLICES: &str = "/apis/discovery.k8s.io/v1/endpointslices";
+pub const PODS: &str = "/api/v1/pods";
 pub const NODES: &str = "/api/v1/nodes";
 pub const EXPORTS: &str = "/apis/multicluster.x-k8s.io/v1beta1/serviceexports";
 pub const OLD_EXPORTS: &str = "/apis/multicluster.x-k8s.io/v1alpha1/serviceexports";

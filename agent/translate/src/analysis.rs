@@ -3,8 +3,9 @@
 //!
 //! Reading order: [`inventory`] → [`route_resource`] (VirtualServices, HTTPRoutes and GRPCRoutes) →
 //! [`parents`] → [`hidden_rules`] → [`destination_rule`] → [`external_hosts`] → [`gateways`];
-//! [`access`] → [`undeclared_protocol`]; [`telemetry`]; [`rate_limits`]. [`clusterset`] checks
-//! FailoverPolicies and TrafficOverrides, and [`unapplied`] what only manifests show.
+//! [`access`] → [`undeclared_protocol`]; [`telemetry`]; [`rate_limits`]; [`without_proxies`].
+//! [`clusterset`] checks FailoverPolicies and TrafficOverrides, and [`unapplied`] what only
+//! manifests show.
 
 mod access;
 mod ambient;
@@ -17,7 +18,7 @@ mod gateways;
 mod hidden_rules;
 mod inventory;
 mod parents;
-pub mod rate_limits;
+mod rate_limits;
 mod root_namespace;
 mod route_resource;
 mod telemetry;
@@ -25,6 +26,7 @@ mod telemetry;
 mod tests;
 pub mod unapplied;
 mod undeclared_protocol;
+mod without_proxies;
 
 use std::fmt::Display;
 
@@ -88,6 +90,7 @@ impl Analyzer {
 
         if !resources.authorization_policies.is_empty() {
             resources.services = objects.services.clone();
+            resources.exports = objects.exports.clone();
         }
 
         if self.inventory == inventory && self.objects == resources {
@@ -143,7 +146,6 @@ pub fn check(
         findings.append(&mut checker.findings);
     };
 
-    check_each_kind(objects, &mut check);
     for (id, first) in &inventory.ignored_endpoints {
         check(&Service::RESOURCE, &ObjectKey::from(id), &|checker| {
             checker.warn(
@@ -154,9 +156,16 @@ pub fn check(
         });
     }
 
+    // The other resources have no effect then, and can belong to another mesh.
+    if !settings.has_proxies() {
+        without_proxies::check(objects, root, inventory, &mut check);
+        return findings;
+    }
+
+    check_each_kind(objects, &mut check);
     undeclared_protocol::check(objects, inventory, &mut check);
     rate_limits::check(objects, &mut check);
-    access::check(objects, check);
+    access::check(objects, root, check);
     findings.extend(ambient::unknown_waypoints(objects, inventory));
     findings.extend(
         servers::by_selector(&objects.istio_gateways, settings)

@@ -2,6 +2,7 @@
 //! get.
 
 pub(crate) mod authorization;
+mod unchecked;
 mod waypoints;
 
 use std::sync::Arc;
@@ -11,7 +12,8 @@ use agent_exports::{ClusterFacts, LocalView};
 use agent_ir::Workloads;
 use agent_objects::LocalObjects;
 use agent_policy::{
-    AuthorizationPolicy, ByNamespace, Client, ClusterDomain, DestinationRules, Domain, Subset,
+    AuthorizationPolicy, ByNamespace, Client, ClusterDomain, DestinationRules, Domain,
+    SecurityPolicies, Subset,
 };
 
 use crate::Translator;
@@ -66,28 +68,44 @@ impl Translator {
                     &ignored_endpoints_message(*first),
                 );
             }
+        }
 
-            if self
-                .settings
-                .semantics
-                .security()
-                .opens_exports_to_waypoints
-            {
-                lister.open_to_waypoints = waypoints::open_exports(view, &policies, &workloads);
-            }
-
-            lister.apply(view, &facts.trust_domain, &workloads);
-            let rules = self
-                .export_rules
-                .get(objects.destination_rules.clone(), |rules| {
-                    destination_rules(rules, &self.settings)
-                });
-            add_subsets(view, &rules, &workloads, &self.settings.cluster_domain);
+        if !self.settings.has_proxies() {
+            // Only proxies select endpoints by their labels, so the labels stay in the cluster.
+            lister.apply(view, &facts.trust_domain, &Workloads::default());
+        } else if mesh.is_some() {
+            self.list_for_proxies(view, lister, input, &policies, &workloads);
         }
 
         share_policies(view, objects);
-        share_routes(view, objects);
+        if self.settings.has_proxies() {
+            share_routes(view, objects);
+        }
         authorization::add_gateway_access(view, objects, &policies, &workloads);
+        unchecked::close_endpoints(view, self.settings.proxies, &workloads);
+    }
+
+    /// Adds endpoint lists with the identities and labels of the pods, and subsets.
+    fn list_for_proxies(
+        &mut self,
+        view: &mut LocalView,
+        lister: &mut EndpointLister,
+        input: ExportInput<'_>,
+        policies: &SecurityPolicies,
+        workloads: &Workloads,
+    ) {
+        let settings = &self.settings;
+        if settings.semantics.security().opens_exports_to_waypoints {
+            lister.open_to_waypoints = waypoints::open_exports(view, policies, workloads);
+        }
+
+        lister.apply(view, &input.facts.trust_domain, workloads);
+        let rules = self
+            .export_rules
+            .get(input.objects.destination_rules.clone(), |rules| {
+                destination_rules(rules, settings)
+            });
+        add_subsets(view, &rules, workloads, &settings.cluster_domain);
     }
 }
 

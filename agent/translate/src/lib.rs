@@ -23,7 +23,9 @@ pub mod workloads;
 
 mod exports;
 
+pub use agent_policy::RootNamespaces;
 pub use backends::pools::NewPolicies;
 pub use exports::ExportInput;
-pub use settings::MeshSettings;
+pub use exports::authorization::protected_exports;
+pub use settings::{MeshSettings, Proxies};
 pub use translator::{Input, Translation, Translator};

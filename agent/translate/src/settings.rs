@@ -19,6 +19,8 @@ use crate::ingress::global::GlobalHostSettings;
 pub struct MeshSettings {
     /// The DNS domain of the Services. The resources must be decoded with the same domain.
     pub cluster_domain: ClusterDomain,
+    /// Which proxies follow routes and policies.
+    pub proxies: Proxies,
     /// The root namespaces.
     pub root: RootNamespaces,
     /// The system namespace. `None` disables ingress gateways and waypoints.
@@ -51,7 +53,24 @@ pub struct MeshSettings {
     pub gateway_accounts: Vec<(Namespace, String)>,
 }
 
+/// The proxies that the agent configures, besides the east-west gateways.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Proxies {
+    /// Only the east-west gateways enforce policies.
+    None,
+    /// Sidecars, node proxies, waypoints and ingress gateways.
+    OfPods,
+    /// Also standalone Envoys. The agent does not know which endpoints have one.
+    #[default]
+    All,
+}
+
 impl MeshSettings {
+    /// Whether more than the east-west gateways follow the resources.
+    pub fn has_proxies(&self) -> bool {
+        self.proxies != Proxies::None
+    }
+
     /// Whether the ServiceEntries of a namespace apply only to its own clients and routes.
     pub(crate) fn is_local_entry(&self, namespace: &str) -> bool {
         !self.semantics.routes().shares_service_entries && !self.root.contains(namespace)

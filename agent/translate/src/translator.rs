@@ -144,6 +144,23 @@ impl Translator {
 
     /// Translates all resources.
     pub fn translate(&mut self, input: Input<'_>) -> Translation {
+        if self.settings.has_proxies() {
+            return self.translate_all(input);
+        }
+
+        // The other resources have no effect, and can belong to another mesh. The kinds that the
+        // exports have read stay, so that the steps that both share keep their results.
+        let objects = &LocalObjects {
+            authorization_policies: input.objects.authorization_policies.clone(),
+            peer_authentications: input.objects.peer_authentications.clone(),
+            request_authentications: input.objects.request_authentications.clone(),
+            rate_limit_policies: input.objects.rate_limit_policies.clone(),
+            ..LocalObjects::default()
+        };
+        self.translate_all(Input { objects, ..input })
+    }
+
+    fn translate_all(&mut self, input: Input<'_>) -> Translation {
         let Input {
             objects,
             mesh,
@@ -210,7 +227,7 @@ impl Translator {
         let exports = &clusterset.exports;
         let ir = Ir {
             clusterset: clusterset.clone(),
-            has_mesh: true,
+            has_mesh: settings.has_proxies(),
             scoped: scoped.into(),
             pod_exports: self.pod_exports.update(&outline.mesh.services, exports),
             forwarded_exports: self.forwarded_exports.update(

@@ -113,7 +113,6 @@ rules:
     resources: [mutatingwebhookconfigurations]
     resourceNames: [isthmus-sidecars]
     verbs: [get, watch, patch]
-  - {apiGroups: [admissionregistration.k8s.io], resources: [validatingwebhookconfigurations], verbs: [list]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -13,8 +13,9 @@ webhooks:
     rules:
       - {apiGroups: [isthmus.dev], apiVersions: ["*"], resources: ["*"], operations: [CREATE, UPDATE]}
       - {apiGroups: [multicluster.x-k8s.io], apiVersions: ["*"], resources: [serviceexports], operations: [CREATE, UPDATE]}
+      - {apiGroups: [security.istio.io], apiVersions: ["*"], resources: ["*"], operations: [CREATE, UPDATE]}
       {{- if include "isthmus.hasSidecars" . }}
-      - apiGroups: [security.istio.io, networking.istio.io, telemetry.istio.io, extensions.istio.io]
+      - apiGroups: [networking.istio.io, telemetry.istio.io, extensions.istio.io]
         apiVersions: ["*"]
         resources: ["*"]
         operations: [CREATE, UPDATE]
@@ -54,6 +55,7 @@ rules:
     resources: [validatingwebhookconfigurations]
     resourceNames: [isthmus-validation]
     verbs: [get, watch, patch]
+  - {apiGroups: [admissionregistration.k8s.io], resources: [validatingwebhookconfigurations], verbs: [list]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -220,7 +220,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         Verb::Analyze(arguments) => analyze::run(&arguments, output).await,
         Verb::Migrate(arguments) => migrate::run(&arguments, output).await,
-        Verb::Authz(command) => authz::run(command, output).await,
+        Verb::Authz(command) => authz::run(&connection, command, output).await,
         Verb::Inject(arguments) => inject::run(&arguments, output).await,
         Verb::NetworkPolicies(arguments) => {
             network_policies::run(&connection, &arguments, output).await

@@ -58,6 +58,7 @@ impl Source {
                 let options = SourceOptions {
                     gateway_service: Some(kubernetes.gateway_service.clone()),
                     sidecars: kubernetes.sidecars.is_some(),
+                    root: kubernetes.mesh_settings().root,
                     cluster_domain: config.cluster_domain.clone(),
                     labels: LabelSettings {
                         export_by_label: kubernetes.export_by_label,

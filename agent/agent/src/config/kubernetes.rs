@@ -13,8 +13,8 @@ use agent_kubernetes::logins::RoleGroup;
 use agent_mcs::PortRange;
 use agent_objects::service_labels::ExportByLabel;
 use agent_policy::{ClusterDomain, RootNamespaces};
-use agent_translate::MeshSettings;
 use agent_translate::cluster::AmbientSettings;
+use agent_translate::{MeshSettings, Proxies};
 use federation_model::{Namespace, ServiceId};
 use serde::Deserialize;
 
@@ -107,7 +107,10 @@ impl KubernetesConfig {
             .cloned()
             .collect();
         let Some(sidecars) = self.sidecars.clone() else {
-            return root.into();
+            return MeshSettings {
+                proxies: Proxies::None,
+                ..root.into()
+            };
         };
 
         let accounts = self.control.iter().flat_map(|control| &control.accounts);
@@ -116,6 +119,7 @@ impl KubernetesConfig {
             // It is a key of the whole configuration: `Config::mesh_settings` sets it.
             cluster_domain: ClusterDomain::default(),
             root,
+            proxies: Proxies::OfPods,
             ingress_namespace: sidecars.ingress.is_some().then(|| self.namespace.clone()),
             ingress: sidecars.ingress.unwrap_or_default(),
             read_secrets: sidecars.read_secrets,

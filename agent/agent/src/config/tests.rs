@@ -50,7 +50,6 @@ fn global_dns_and_its_namespaces_are_validated() {
         assert_eq!(
             config
                 .mesh_settings()
-                .unwrap()
                 .global_hosts
                 .namespaces
                 .map(|all| all.len()),

@@ -166,8 +166,9 @@ impl Measuring {
         let ir = self
             .status
             .ir
-            .as_ref()
-            .and_then(|mesh| Some(mesh.borrow().clone()?.ir));
+            .borrow()
+            .clone()
+            .map(|published| published.ir);
 
         let mut links = link_samples(&self.probes, Instant::now());
         for (cluster, sample) in &mut links {

@@ -11,12 +11,11 @@ use agent_objects::{LocalObjects, ObjectKey, TABLE_KINDS};
 use agent_translate::analysis::clusterset::ClustersetCheck;
 
 use agent_translate::MeshSettings;
-use agent_translate::analysis::{Analyzer, Inventory, PodInventory, rate_limits};
+use agent_translate::analysis::{Analyzer, Inventory, PodInventory};
 use agent_xds::rejection::{ByResource, RejectedResources};
 use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
-use federation_model::{FederationView, Revision};
-use futures::future::OptionFuture;
+use federation_model::FederationView;
 use tokio::sync::watch;
 
 use crate::mesh::Translations;
@@ -32,8 +31,7 @@ pub(crate) struct AnalysisTask {
     pub(crate) source: watch::Receiver<Arc<SourceState>>,
     pub(crate) local: watch::Receiver<Arc<LocalView>>,
     pub(crate) view: watch::Receiver<Arc<FederationView>>,
-    /// Set if Envoys follow routes and policies.
-    pub(crate) mesh: Option<MeshAnalysis>,
+    pub(crate) mesh: MeshAnalysis,
     pub(crate) clusterset: ClustersetCheck,
     pub(crate) metrics: Metrics,
     pub(crate) problems: watch::Sender<Arc<Vec<Problem>>>,
@@ -84,7 +82,7 @@ impl AnalysisTask {
                 Ok(()) = self.source.changed() => {}
                 Ok(()) = self.local.changed() => {}
                 Ok(()) = self.view.changed() => {}
-                Some(()) = OptionFuture::from(self.mesh.as_mut().map(MeshAnalysis::changed)) => {}
+                () = self.mesh.changed() => {}
                 () = drain.wait() => return,
             }
 
@@ -100,14 +98,7 @@ impl AnalysisTask {
     fn check(&mut self, source: &SourceState) -> Option<Vec<Problem>> {
         let local = Arc::clone(&self.local.borrow_and_update());
         let view = Arc::clone(&self.view.borrow_and_update());
-        let mut problems = match &mut self.mesh {
-            Some(mesh) => mesh.check(&source.objects)?,
-            None if source.loaded && view.revision != Revision(0) => {
-                rate_limits::without_mesh(&source.objects)
-            }
-            None => return None,
-        };
-
+        let mut problems = self.mesh.check(&source.objects)?;
         problems.extend(findings::of_view(&local, &view));
         problems.extend(
             self.clusterset
@@ -262,7 +253,7 @@ mod tests {
                 clusterset: ClustersetCheck::default(),
                 local: watch::channel(Arc::default()).1,
                 view: watch::channel(Arc::default()).1,
-                mesh: Some(MeshAnalysis::new(settings, translations, rejected, true)),
+                mesh: MeshAnalysis::new(settings, translations, rejected, true),
                 checked: watch::Sender::default(),
                 metrics,
                 problems,

@@ -30,7 +30,7 @@ impl Exports {
         &mut self,
         source: &Arc<SourceState>,
         view: &FederationView,
-        mesh: Option<&mut MeshPlanner>,
+        mesh: &mut MeshPlanner,
         now: UnixMillis,
     ) -> Arc<LocalView> {
         self.views

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use agent_exports::listing::EndpointLister;
 use agent_exports::local::FailingEndpoints;
 use agent_exports::{ClusterFacts, DrainedZones, LocalView, LocalViewBuilder, SavedSettings};
-use agent_ir::Workloads;
 use federation_model::{ClusterId, FederationView, UnixMillis};
 
 use super::MeshPlanner;
@@ -72,7 +71,7 @@ impl LocalViewCache {
         &mut self,
         source: &Arc<SourceState>,
         federation: &FederationView,
-        mut mesh: Option<&mut MeshPlanner>,
+        mesh: &mut MeshPlanner,
         now: UnixMillis,
     ) -> Arc<LocalView> {
         let is_source_new = self
@@ -80,9 +79,7 @@ impl LocalViewCache {
             .replace(Arc::clone(source))
             .is_none_or(|last| !Arc::ptr_eq(&last, source));
 
-        let is_mesh_new = mesh.as_mut().is_some_and(|mesh| {
-            mesh.refresh(&source.objects, is_source_new, federation, &self.facts)
-        });
+        let is_mesh_new = mesh.refresh(&source.objects, is_source_new, federation, &self.facts);
 
         let drained = federation
             .clusters
@@ -99,24 +96,14 @@ impl LocalViewCache {
         if is_source_new || is_mesh_new || is_due || has_new_settings {
             self.builder.drained = drained;
             self.builder.has_other_networks = has_other_networks;
-            let exportable = mesh.as_ref().map(|mesh| mesh.exportable(&source.objects));
-            let mut view = self
-                .builder
-                .build(exportable.as_deref().unwrap_or(&source.objects), now);
-
-            match mesh {
-                Some(mesh) => mesh.complete_exports(
-                    &mut view,
-                    &mut self.lister,
-                    &source.objects,
-                    federation,
-                    &self.facts,
-                ),
-                None => {
-                    self.lister
-                        .apply(&mut view, &self.facts.trust_domain, &Workloads::default())
-                }
-            }
+            let mut view = self.builder.build(&mesh.exportable(&source.objects), now);
+            mesh.complete_exports(
+                &mut view,
+                &mut self.lister,
+                &source.objects,
+                federation,
+                &self.facts,
+            );
 
             if view != *self.view {
                 self.view = Arc::new(view);

@@ -1,5 +1,6 @@
 //! The planner's steps for the mesh: it adds endpoints, subsets and policies to the exports, and
-//! publishes the IR.
+//! publishes the IR. They also run without proxies, for the AuthorizationPolicies that the
+//! east-west gateways enforce and for the owners of endpoints.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -30,6 +31,7 @@ use crate::mesh::ingress::{EnvoyStates, IngressInputs};
 #[derive(Debug)]
 pub(crate) struct MeshPlanner {
     translator: Translator,
+    has_proxies: bool,
     /// Services and pods; `None` until they are listed.
     objects: Option<Arc<MeshObjects>>,
     /// Without the endpoints of other namespaces. Only on Kubernetes, because files have one
@@ -58,6 +60,7 @@ impl MeshPlanner {
         let ingress = IngressInputs::default();
         let planner = Self {
             translator: Translator::new(settings.clone()),
+            has_proxies: settings.has_proxies(),
             objects: None,
             filter: EndpointFilter::new(settings.root.clone()),
             enrollment: settings.ambient.clone().map(Enrollment::new),
@@ -127,7 +130,9 @@ impl MeshPlanner {
             has_changed |= self.export_inputs.update(source, mesh, &workloads);
         }
 
-        self.translator.adopt_routes(view, &facts.cluster);
+        if self.has_proxies {
+            self.translator.adopt_routes(view, &facts.cluster);
+        }
         let sharing = self.export_inputs.with_policies(view);
         let shared = shared_policies(&sharing, &facts.cluster, source, self.objects.as_deref());
         has_changed |= shared != self.shared_policies;
@@ -165,7 +170,7 @@ impl MeshPlanner {
         view: &FederationView,
         facts: &ClusterFacts,
     ) {
-        if self.objects.is_none() {
+        if self.objects.is_none() && self.has_proxies {
             listing::keep_published(local, |id| {
                 view.exports.get(id)?.get(&facts.cluster).map(AsRef::as_ref)
             });
@@ -183,7 +188,7 @@ impl MeshPlanner {
     /// Runs in each pass, also without a translation: a deadline in the past would wake the planner
     /// without a pause.
     pub(super) fn follow_policies(&mut self, source: &SourceState) {
-        if source.loaded {
+        if source.loaded && self.has_proxies {
             let new = self
                 .new_policies
                 .update(&source.objects, Instant::now().into());
@@ -201,7 +206,9 @@ impl MeshPlanner {
         let jwks = &Arc::clone(&self.jwks.borrow_and_update());
         let contents = &Arc::clone(&self.contents.borrow_and_update());
         let envoys = &Arc::clone(&self.envoys.borrow_and_update());
-        if !source.loaded || self.first_jwks.is_missing(|| jwks::urls(source), jwks) {
+        if !source.loaded
+            || (self.has_proxies && self.first_jwks.is_missing(|| jwks::urls(source), jwks))
+        {
             return;
         }
 

@@ -302,8 +302,11 @@ fn unchanged_objects_keep_the_local_view() {
         })
     };
 
-    let first = local_views.get(&source(), &FederationView::default(), None, UnixMillis(1));
-    let second = local_views.get(&source(), &FederationView::default(), None, UnixMillis(2));
+    let jwks = watch::channel(Arc::default()).1;
+    let (mut mesh, _) = MeshPlanner::new(Default::default(), None, jwks);
+    let view = FederationView::default();
+    let first = local_views.get(&source(), &view, &mut mesh, UnixMillis(1));
+    let second = local_views.get(&source(), &view, &mut mesh, UnixMillis(2));
     assert!(Arc::ptr_eq(&first, &second));
 }
 

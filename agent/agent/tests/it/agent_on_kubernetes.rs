@@ -6,7 +6,7 @@ use std::path::Path;
 
 use agent_agent::app::Agent;
 use agent_agent::config::Config;
-use agent_testkit::fake_api::{FakeApi, SERVICES, SLICES, kubeconfig};
+use agent_testkit::fake_api::{FakeApi, PODS, SERVICES, SLICES, kubeconfig};
 use federation_kit::daemon::Process;
 use federation_model::{Item, VipRanges};
 use federation_testkit::fake_federation::{FakeServer, Federation};
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use crate::support::agent::{RunningAgent, agent_config, export_state, write_token};
 use crate::support::peers::closed_address;
 
-fn config(root: &Path, server: &FakeServer) -> Config {
+pub(crate) fn config(root: &Path, server: &FakeServer) -> Config {
     config_with(root, server, "")
 }
 
@@ -33,7 +33,7 @@ control.listen = '127.0.0.1:0'
 }
 
 /// Creates the Service of the gateways, and its EndpointSlice with these addresses.
-fn create_gateways(api: &FakeApi, addresses: &[&str]) {
+pub(crate) fn create_gateways(api: &FakeApi, addresses: &[&str]) {
     let namespace = "isthmus-system";
     let name = "isthmus-gateway";
     api.put(
@@ -193,7 +193,7 @@ async fn gateway_of_istio_gets_envoys() {
 
     let api = FakeApi::start().await;
     api.kubeconfig(root.path());
-    api.set(|shared| shared.served.extend([GATEWAYS, "/api/v1/pods"]));
+    api.set(|shared| shared.served.push(GATEWAYS));
 
     let server_without_certificate = json!({
         "port": { "number": 443, "protocol": "HTTPS" }, "hosts": ["*"],
@@ -228,18 +228,15 @@ async fn gateway_of_istio_gets_envoys() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn export_loses_an_endpoint_when_a_pod_of_another_namespace_gets_its_address() {
-    const PODS: &str = "/api/v1/pods";
     let federation = Federation::new();
     let server = federation.start(1).await;
     let root = tempfile::tempdir().unwrap();
     write_token(&root.path().join("token"), &federation, "east");
     let api = FakeApi::start().await;
     api.kubeconfig(root.path());
-    api.set(|shared| shared.served.extend([PODS]));
     api.export("echo");
     create_gateways(&api, &["10.0.1.5"]);
-    let sidecars = "sidecars = { proxy_image = 'envoy', webhook = '127.0.0.1:0' }";
-    let agent = RunningAgent::start(config_with(root.path(), &server, sidecars))
+    let agent = RunningAgent::start(config(root.path(), &server))
         .await
         .unwrap();
     let has_ready = async |count| {

@@ -14,7 +14,7 @@ use tempfile::TempDir;
 
 use crate::support::agent::{RunningAgent, agent_config, export_state, write_token};
 
-const ECHO: &str = "
+pub const ECHO: &str = "
 apiVersion: v1
 kind: Namespace
 metadata: {name: demo}
@@ -31,7 +31,7 @@ addressType: IPv4
 ports: [{name: http, port: 8080}]
 endpoints: [{addresses: [127.0.0.1]}]
 ";
-const EXPORT: &str = "
+pub const EXPORT: &str = "
 apiVersion: multicluster.x-k8s.io/v1beta1
 kind: ServiceExport
 metadata: {name: echo, namespace: demo}

@@ -29,4 +29,5 @@ mod routing;
 mod sidecars;
 mod support;
 mod telemetry;
+mod without_proxies;
 mod xds;

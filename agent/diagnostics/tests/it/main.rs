@@ -421,9 +421,14 @@ async fn page_says_who_may_call_a_service() {
     let matrix: Value = serde_json::from_str(&matrix).unwrap();
     assert_eq!(
         matrix.as_array().unwrap().len(),
-        4,
-        "two ports, and one client with and without mTLS"
+        6,
+        "two ports, one client with and without mTLS, and the gateway of west"
     );
+
+    for (client, expected) in [("demo/web", "all"), ("west/demo/web", "unknown")] {
+        let (_, text) = page.send_to("client", &[("client", client)]).await;
+        assert_eq!(text, json!({ "proxies": expected }).to_string());
+    }
 }
 
 #[test]

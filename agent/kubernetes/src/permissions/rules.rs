@@ -45,7 +45,7 @@ pub const RULES: &[Rule] = &[
         READ,
         "zones of pods, and addresses of the gateways if their Service has the type NodePort",
     ),
-    rule(Cluster, "", "pods", &["list", "watch"], LOCAL_ADDRESSES),
+    rule(Cluster, "", "pods", &["list", "watch"], "knows the owners of addresses, for exports and imports"),
     rule(Cluster, "cilium.io", "ciliumnodes", &["list", "watch"], LOCAL_ADDRESSES),
     rule(
         Cluster,
@@ -274,7 +274,7 @@ pub const RULES: &[Rule] = &[
     )
     .named("isthmus-validation"),
     rule(
-        Sidecars,
+        Validation,
         ADMISSION,
         "validatingwebhookconfigurations",
         &["list"],

@@ -70,9 +70,10 @@ impl Board {
             .filter_map(|kind| self.0.get(kind.resource()))
     }
 
-    /// Whether a local kind has an error.
+    /// Whether a kind that the start waits for has an error.
     pub(super) fn is_failing(&self) -> bool {
-        self.local().any(|progress| progress.error.is_some())
+        let mut awaited = self.local().chain(self.0.get(&Pods::RESOURCE));
+        awaited.any(|progress| progress.error.is_some())
     }
 
     /// Whether every local kind was listed or is not served.
@@ -88,13 +89,11 @@ impl Board {
             .all(|progress| progress.synced || is_out_of_reach(progress))
     }
 
-    /// Whether the pods are listed, or out of reach, and all security policies may be read. Without
-    /// the pods, exports would change their mTLS mode. Without the policies, workloads would be
-    /// open.
+    /// Whether the pods are listed, and all security policies may be read. Without the pods, exports
+    /// would change their mTLS mode, and could list the pods of other namespaces. Without the
+    /// policies, workloads would be open.
     pub(super) fn knows_pods_and_policies(&self) -> bool {
-        self.0
-            .get(&Pods::RESOURCE)
-            .is_some_and(|pods| pods.synced || is_out_of_reach(pods))
+        self.0.get(&Pods::RESOURCE).is_some_and(|pods| pods.synced)
             && !self
                 .0
                 .keys()
@@ -112,7 +111,7 @@ impl Board {
         })
     }
 
-    /// Whether everything that sidecars need was listed.
+    /// Whether all Services, endpoints and pods were listed.
     pub(super) fn is_mesh_listed(&self) -> bool {
         let needed = [
             &Service::RESOURCE,

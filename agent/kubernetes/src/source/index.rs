@@ -4,7 +4,7 @@
 //! that of a fresh list of all kinds.
 //!
 //! Reading order: [`local`] (exported objects) → [`gateways`] (the addresses of the gateways) →
-//! [`problems`] (objects that cannot be decoded). [`mesh`]: what sidecars need. [`labels`]: what
+//! [`problems`] (objects that cannot be decoded). [`mesh`]: Services and pods. [`labels`]: what
 //! the labels of Services mean. `observed` holds what the API server has of the objects that the
 //! controller writes.
 
@@ -140,7 +140,7 @@ impl Index {
 
     fn set(&mut self, kind: KindRef, mut item: Item) -> Touched {
         let mut warnings = std::mem::take(&mut item.warnings);
-        warnings.retain(|warning| !(warning.is_without_mesh && self.mesh.is_enabled()));
+        warnings.retain(|warning| !(warning.is_without_mesh && self.mesh.has_proxies()));
 
         let changed =
             self.problems

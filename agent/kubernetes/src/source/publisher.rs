@@ -240,7 +240,7 @@ impl Publisher {
 
     fn publish(
         &mut self,
-        touched: Touched,
+        mut touched: Touched,
         routes: &Routes,
         live: &watch::Sender<Option<Arc<SourceState>>>,
     ) {
@@ -259,14 +259,15 @@ impl Publisher {
                 .send_replace(Arc::new(self.index.gateways.current()));
         }
 
-        let has_mesh = self.index.mesh.is_enabled() && self.board.is_mesh_listed();
-        let mesh = has_mesh
-            .then(|| self.index.mesh.update(&self.index.local))
-            .flatten();
+        let mesh = if self.board.is_mesh_listed() {
+            self.index.mesh.update(&self.index.local)
+        } else {
+            None
+        };
 
         if touched.gateways || mesh.is_some() {
             let nodes = &Nodes::RESOURCE;
-            let needed = self.index.gateways.needs_nodes() || self.index.mesh.is_enabled();
+            let needed = self.index.gateways.needs_nodes() || self.index.mesh.has_proxies();
             let route = if needed {
                 WatchPath::At(nodes.path("v1").into())
             } else {
@@ -276,12 +277,14 @@ impl Publisher {
         }
 
         if let Some(mesh) = mesh {
-            self.feeds.mesh.send_replace(Some(Arc::new(mesh)));
+            let last = self.feeds.mesh.send_replace(Some(Arc::new(mesh)));
+            // The state has had the endpoints of the snapshot until now.
+            touched.local |= last.is_none();
         }
 
         let now_live = self.loaded != Loaded::Live
             && self.board.is_settled()
-            && (!self.index.mesh.is_enabled() || self.board.knows_pods_and_policies());
+            && self.board.knows_pods_and_policies();
         if now_live {
             self.loaded = Loaded::Live;
         }
@@ -332,6 +335,14 @@ impl Publisher {
         } else {
             LocalObjects::default()
         };
+
+        // Only the pods show whose addresses newer endpoints have.
+        if self.loaded == Loaded::FromSnapshot
+            && self.feeds.mesh.borrow().is_none()
+            && let Some(snapshot) = &self.snapshot
+        {
+            objects.slices = snapshot.objects.slices.clone();
+        }
 
         if loaded && self.board.is_denied(&Namespace::RESOURCE) && objects.namespaces.is_empty() {
             objects.namespaces = self.used_namespaces().into();

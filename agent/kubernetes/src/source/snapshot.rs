@@ -3,6 +3,7 @@
 //! The first line of the file is a JSON object with type, version, time and the SHA-256 of the
 //! second line, which is [`LocalObjects`] as JSON. The file contains no Secrets.
 
+use std::borrow::Cow;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,9 +11,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use agent_objects::LocalObjects;
 use agent_objects::source_state::SourceState;
+use agent_translate::RootNamespaces;
+use agent_translate::cluster::{EndpointFilter, MeshObjects};
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
 use federation_kit::files::{self, FileError};
+use federation_model::SharedMap;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
@@ -32,6 +36,35 @@ pub(super) struct Snapshot {
     pub(super) objects: LocalObjects,
     /// Its age when it was read; zero if it is from the future.
     pub(super) age_at_start: Duration,
+}
+
+/// Keeps the endpoints of other namespaces out of the snapshot. The snapshot has no pods, so an
+/// agent that starts from it cannot check the endpoints itself.
+#[derive(Debug)]
+pub(super) struct EndpointOwners {
+    filter: EndpointFilter,
+    mesh: watch::Receiver<Option<Arc<MeshObjects>>>,
+}
+
+impl EndpointOwners {
+    pub(super) fn new(
+        root: RootNamespaces,
+        mesh: watch::Receiver<Option<Arc<MeshObjects>>>,
+    ) -> Self {
+        Self {
+            filter: EndpointFilter::new(root),
+            mesh,
+        }
+    }
+
+    fn filter<'a>(&mut self, objects: &'a LocalObjects) -> Cow<'a, LocalObjects> {
+        let mesh = self.mesh.borrow().clone();
+        if let Some(mesh) = mesh {
+            let grants = &objects.reference_grants;
+            self.filter.update(&mesh, &SharedMap::new(), grants);
+        }
+        self.filter.filter_slices(objects)
+    }
 }
 
 /// Why a file cannot be used.
@@ -118,6 +151,7 @@ pub(super) fn write(path: &Path, objects: &LocalObjects) -> Result<(), FileError
 pub(super) async fn keep(
     path: PathBuf,
     mut live: watch::Receiver<Option<Arc<SourceState>>>,
+    mut owners: EndpointOwners,
     drain: DrainWatcher,
 ) {
     let mut written: Option<Arc<SourceState>> = None;
@@ -136,11 +170,14 @@ pub(super) async fn keep(
             written = Some(Arc::clone(&state));
 
             let path = path.clone();
-            match tokio::task::spawn_blocking(move || write(&path, &state.objects)).await {
-                Ok(Ok(())) => {}
-                Ok(Err(error)) => {
+            let writing = tokio::task::spawn_blocking(move || {
+                if let Err(error) = write(&path, &owners.filter(&state.objects)) {
                     tracing::error!(error = %chain(&error), "cannot write the snapshot of objects");
                 }
+                owners
+            });
+            match writing.await {
+                Ok(returned) => owners = returned,
                 Err(failed) if failed.is_panic() => std::panic::resume_unwind(failed.into_panic()),
                 Err(_) => return,
             }

@@ -48,6 +48,7 @@ impl Running {
         let options = SourceOptions {
             gateway_service: gateway.map(|id| id.parse().unwrap()),
             sidecars: false,
+            root: Default::default(),
             cluster_domain: Default::default(),
             labels: Default::default(),
             snapshot: directory.path().join("snapshot"),

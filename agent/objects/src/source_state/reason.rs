@@ -116,6 +116,8 @@ pub enum Reason {
     UnknownWaypoint,
     /// A policy needs proxies, and the cluster has none.
     MeshDisabled,
+    /// Only the east-west gateways enforce an AuthorizationPolicy for some pods.
+    GatewayOnly,
 }
 
 impl Reason {
@@ -140,7 +142,7 @@ impl Reason {
     ];
 
     /// Every reason of a problem that only other objects, or the clusterset, show.
-    pub const OF_ROUTES: [Self; 38] = [
+    pub const OF_ROUTES: [Self; 39] = [
         Self::NotRootNamespace,
         Self::UnknownService,
         Self::UnknownPort,
@@ -179,6 +181,7 @@ impl Reason {
         Self::UnknownImport,
         Self::UnknownWaypoint,
         Self::MeshDisabled,
+        Self::GatewayOnly,
     ];
 
     /// The warnings that mean that a resource, or a part of it, has no effect.
@@ -271,6 +274,7 @@ impl Reason {
             Self::UnknownImport => "unknown_import",
             Self::UnknownWaypoint => "unknown_waypoint",
             Self::MeshDisabled => "mesh_disabled",
+            Self::GatewayOnly => "gateway_only",
         }
     }
 }

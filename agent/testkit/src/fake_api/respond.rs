@@ -6,7 +6,7 @@ use futures::stream;
 use serde_json::{Value, json};
 
 use super::objects::{self, split_path};
-use super::{FakeApi, NAMESPACES, NODES, SERVICES, SLICES};
+use super::{FakeApi, NAMESPACES, NODES, PODS, SERVICES, SLICES};
 
 /// A received request.
 #[derive(Debug, Clone)]
@@ -123,7 +123,7 @@ fn serve(api: &FakeApi, call: &Call) -> Response<Body> {
         return Response::new(Body::from(json!({"resources": resources}).to_string()));
     }
 
-    let fixed = [NAMESPACES, SERVICES, SLICES, NODES, NETWORK_POLICIES].contains(&path);
+    let fixed = [NAMESPACES, SERVICES, SLICES, NODES, PODS, NETWORK_POLICIES].contains(&path);
     if !(fixed || shared.served.contains(&path)) {
         if !shared.serves_objects {
             return status(404);

@@ -6,14 +6,15 @@ use agent_objects::source_state::{Reason, Severity};
 use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey};
 use agent_policy::{
     Attribute, AuthorizationPolicy, AuthorizationRule, ClientIdentity, Condition, Domain, Glob,
-    PolicyAction, RequestAuthentication, Selection, matches_labels,
+    PolicyAction, RequestAuthentication, RootNamespaces, Selection, matches_labels,
 };
-use federation_model::AppProtocol;
+use federation_model::{AppProtocol, ServiceId};
 use k8s_openapi::api::core::v1::Service;
 
 use super::root_namespace::selects_istio_gateway;
 use super::{Checker, list};
-use crate::exports::authorization::gateways_enforce;
+use crate::exports::authorization::protected_exports;
+use crate::security::security_policies;
 use crate::workloads::peer_authentication::PeerPolicies;
 
 /// Whether every request that matches `narrow` also matches `wide`.
@@ -36,7 +37,12 @@ impl Checker<'_> {
         self.root.contains(&key.namespace) || *key.namespace == *namespace
     }
 
-    pub(super) fn authorization_policy(&mut self, policy: &AuthorizationPolicy) {
+    /// The east-west gateways enforce the policy for `exports`.
+    fn authorization_policy(
+        &mut self,
+        policy: &AuthorizationPolicy,
+        exports: &BTreeSet<ServiceId>,
+    ) {
         if let (PolicyAction::Custom(name), Some(known)) =
             (&policy.action, &self.inventory.providers)
             && !known.contains(name)
@@ -51,11 +57,14 @@ impl Checker<'_> {
         }
 
         self.authorizer(policy);
+        if self.lacks_proxies(policy, exports) {
+            self.enforced_by_gateways(policy, exports);
+        }
         let Selection::Pods(selector) = &policy.selection else {
             return;
         };
 
-        if !self.is_enforced_by_gateways(selector) {
+        if exports.is_empty() {
             self.selection(selector);
         }
 
@@ -68,29 +77,40 @@ impl Checker<'_> {
         }
     }
 
-    /// Such a policy protects an export, also if no pod has a proxy.
-    fn is_enforced_by_gateways(&self, selector: &BTreeMap<String, String>) -> bool {
-        self.objects.exports.keys().any(|service| {
-            self.reaches(self.key, service.namespace.as_str())
-                && gateways_enforce(selector, self.objects, service)
+    /// Whether only the gateways enforce the policy for some pods of `exports`.
+    fn lacks_proxies(&self, policy: &AuthorizationPolicy, exports: &BTreeSet<ServiceId>) -> bool {
+        if exports.is_empty() || self.inventory.pods.is_none() {
+            return false;
+        }
+
+        let endpoints = exports
+            .iter()
+            .filter_map(|id| self.inventory.endpoints.get(id));
+        let selector = policy.selection.labels();
+        endpoints.flatten().any(|labels| labels.is_empty())
+            || selector.is_some_and(|selector| !self.selects_proxy(selector))
+    }
+
+    fn selects_proxy(&self, selector: &BTreeMap<String, String>) -> bool {
+        let mut pods = self.inventory.pods.iter().flat_map(|pods| pods.iter());
+        pods.any(|(namespace, labels)| {
+            self.reaches(self.key, namespace.as_str()) && matches_labels(selector, labels)
         })
     }
 
-    /// Labels that no pod has.
+    /// Labels that no pod with a proxy has. A gateway can still enforce such a policy, for example
+    /// in a failover, so the message does not advise its removal.
     pub(super) fn selection(&mut self, selector: &BTreeMap<String, String>) {
-        let Some(pods) = self.inventory.pods.as_ref() else {
+        if self.inventory.pods.is_none() {
             return;
-        };
+        }
 
-        let selects_pod = pods.iter().any(|(namespace, labels)| {
-            self.reaches(self.key, namespace.as_str()) && matches_labels(selector, labels)
-        });
-
+        let selects_pod = self.selects_proxy(selector);
         let is_for_gateway = selector.keys().any(|key| key.ends_with("/gateway-name"))
             || selects_istio_gateway(self.objects, &Selection::Pods(selector.clone()));
         if !selector.is_empty() && !selects_pod && !is_for_gateway {
             let message =
-                "no pod with a sidecar has these labels; correct them, or remove the resource";
+                "no pod with a sidecar has these labels; correct them, or give the pods a sidecar";
             let field = FieldPath::of(&["spec", "selector"]);
             self.warn(Reason::SelectsNothing, field, message);
         }
@@ -347,12 +367,15 @@ impl Checker<'_> {
 /// Checks all security policies.
 pub(super) fn check(
     objects: &LocalObjects,
+    root: &RootNamespaces,
     mut check: impl FnMut(&'static agent_objects::Resource, &ObjectKey, &dyn Fn(&mut Checker<'_>)),
 ) {
     super::ambient::check(objects, &mut check);
+    let mut protected = protected_exports(objects, &security_policies(objects, root));
     for (key, policy) in &objects.authorization_policies {
+        let exports = protected.remove(&key.to_string()).unwrap_or_default();
         check(&AuthorizationPolicy::RESOURCE, key, &|checker| {
-            checker.authorization_policy(policy)
+            checker.authorization_policy(policy, &exports)
         });
     }
 

@@ -1,26 +1,11 @@
 //! RateLimitPolicies that limit no request.
 
-use agent_objects::source_state::{Problem, Reason, Severity};
+use agent_objects::source_state::Reason;
 use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey, Resource};
 use agent_policy::{RateLimitPolicy, Selection};
 use federation_model::spelling::{nearest, suggestion};
 
 use super::Checker;
-
-/// The findings in a cluster without proxies.
-pub fn without_mesh(objects: &LocalObjects) -> Vec<Problem> {
-    let ignored = |key: &ObjectKey| {
-        Problem::in_field(
-            Severity::Warning,
-            Reason::MeshDisabled,
-            &RateLimitPolicy::RESOURCE,
-            key.clone(),
-            FieldPath::of(&["spec"]),
-            "has no effect without proxies; set the chart value sidecars.enabled".to_owned(),
-        )
-    };
-    objects.rate_limit_policies.keys().map(ignored).collect()
-}
 
 pub(super) fn check(
     objects: &LocalObjects,

@@ -230,3 +230,39 @@ fn mesh_wide_policy_in_istio_system_needs_it_as_root_namespace() {
         [1, 0]
     );
 }
+
+#[test]
+fn policy_that_gateways_enforce_names_the_unchecked_clients() {
+    let selector = json!({ "selector": { "matchLabels": { "version": "v1" } } });
+    let mut objects = LocalObjects {
+        authorization_policies: [decode(&selector)].into(),
+        ..LocalObjects::default()
+    };
+    let with_sidecar = mesh("web");
+    let without_sidecar = MeshObjects {
+        pods: Default::default(),
+        pods_without_sidecar: with_sidecar.pods.clone(),
+        ..with_sidecar.clone()
+    };
+
+    let mut analyzer = Analyzer::new(settings("isthmus-system"));
+    let mut reasons = |objects: &LocalObjects, mesh: &MeshObjects| -> Vec<Reason> {
+        let inventory = Inventory::new(&translate(objects, mesh.clone(), clusterset()));
+        let findings = analyzer.update(objects, inventory).unwrap();
+        assert!(
+            findings.iter().all(|it| !it.message.contains("remove")),
+            "{findings:?}"
+        );
+        findings.iter().map(|it| it.reason).collect()
+    };
+    assert_eq!(
+        reasons(&objects, &without_sidecar),
+        [Reason::SelectsNothing]
+    );
+
+    objects
+        .exports
+        .insert("shop/web".parse().unwrap(), Arc::default());
+    assert_eq!(reasons(&objects, &without_sidecar), [Reason::GatewayOnly]);
+    assert_eq!(reasons(&objects, &with_sidecar), []);
+}

@@ -18,7 +18,7 @@ use agent_policy::{
     PolicyTarget, SecurityPolicies, Selection, Truth, matches_labels, selects_gateways,
 };
 use federation_model::export::Protocol;
-use federation_model::{ServiceId, ServicePort};
+use federation_model::{Namespace, ServiceId, ServicePort};
 
 use crate::security::shared::{export_label, selector};
 
@@ -96,9 +96,7 @@ fn candidate_groups<'a>(
     pods: &[&'a Workload],
 ) -> Vec<Vec<Candidate<'a>>> {
     let labels = known_labels(objects, &own.source);
-    let local = candidates(policies.in_scope(&policies.rules, &id.namespace), &labels);
-    let shared = candidates(policies.shared_in(&id.namespace), &labels);
-    let mut groups = vec![local, shared];
+    let mut groups = Vec::from(selecting(policies, &id.namespace, &labels));
 
     let foreign: BTreeSet<_> = pods
         .iter()
@@ -107,10 +105,10 @@ fn candidate_groups<'a>(
         .collect();
 
     for (namespace, labels) in foreign {
-        let mut of_pod = candidates(policies.in_scope(&policies.rules, namespace), labels);
+        let [mut of_pod, shared] = selecting(policies, namespace, labels);
         // All labels of the pod are known.
         of_pod.retain(|candidate| candidate.is_certain);
-        groups.extend([of_pod, candidates(policies.shared_in(namespace), labels)]);
+        groups.extend([of_pod, shared]);
     }
 
     groups
@@ -207,13 +205,46 @@ fn candidates<'a>(
     candidates.collect()
 }
 
-/// Whether the east-west gateways enforce a policy with this selector for the export of `service`.
-pub(crate) fn gateways_enforce(
-    policy_selector: &BTreeMap<String, String>,
+/// The exported Services for which the east-west gateways enforce each policy, by the policy's
+/// `namespace/name`. The name of a policy that another cluster shares includes that cluster.
+pub fn protected_exports(
     objects: &LocalObjects,
-    service: &ServiceId,
-) -> bool {
-    may_select(policy_selector, &known_labels(objects, service))
+    policies: &SecurityPolicies,
+) -> BTreeMap<String, BTreeSet<ServiceId>> {
+    let mut protected: BTreeMap<String, BTreeSet<ServiceId>> = BTreeMap::new();
+    for id in objects.exports.keys() {
+        let [local, shared] = selecting(policies, &id.namespace, &known_labels(objects, id));
+        for candidate in local
+            .into_iter()
+            .chain(shared)
+            .chain(attached(policies, id, &[]))
+        {
+            protected
+                .entry(candidate.name)
+                .or_default()
+                .insert(id.clone());
+        }
+    }
+    protected
+}
+
+/// Whether the gateways deny because of the policy without evaluating all of it.
+pub(crate) fn has_unchecked_rules(policy: &AuthorizationPolicy) -> bool {
+    let mut conditions = policy.rules.iter().flat_map(AuthorizationRule::conditions);
+    matches!(policy.action, PolicyAction::Custom(_))
+        || conditions.any(|it| !matches!(it.attribute, Attribute::Identity(_) | Attribute::Port(_)))
+}
+
+/// The local and the shared policies that can select the pods with these labels.
+fn selecting<'a>(
+    policies: &'a SecurityPolicies,
+    namespace: &'a Namespace,
+    labels: &BTreeMap<String, String>,
+) -> [Vec<Candidate<'a>>; 2] {
+    [
+        candidates(policies.in_scope(&policies.rules, namespace), labels),
+        candidates(policies.shared_in(namespace), labels),
+    ]
 }
 
 /// The labels that all pods of an exported Service have.

@@ -34,7 +34,8 @@ Examples:
 pub enum AuthzCommand {
     /// Show whether a client is authorized for a service, which rule decides, and where.
     ///
-    /// Asks the agent of the destination cluster, with kubectl.
+    /// Asks the agent of the destination cluster, with kubectl. The agent of the client's cluster
+    /// says whether the client has a proxy, without which it has the identity of its gateway.
     #[command(after_help = CHECK_EXAMPLES)]
     Check {
         /// The client: [CLUSTER/]NAMESPACE/SERVICE-ACCOUNT, a SPIFFE id, none, or CLUSTER/none for
@@ -64,7 +65,7 @@ pub enum AuthzCommand {
     #[command(after_help = MATRIX_EXAMPLES)]
     Matrix {
         /// A client, as in `authz check`. Can be repeated. Default: those of the cluster with a
-        /// sidecar, and none.
+        /// proxy, none, and the clients without a proxy of each other cluster.
         #[arg(long, value_name = "CLIENT")]
         from: Vec<String>,
         /// The destination cluster.

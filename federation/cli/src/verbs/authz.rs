@@ -1,12 +1,15 @@
 //! `authz`: the authorization policies of the services of a cluster.
 
+mod clients;
+
 use std::collections::BTreeMap;
 
 use federation_model::ServiceId;
 use serde::{Deserialize, Serialize};
 
+use self::clients::Identities;
 use super::{explain_request, plain_text, proxy};
-use crate::arguments::{AuthzCommand, Format, KubectlArgs, RequestArgs};
+use crate::arguments::{AuthzCommand, ConnectionArgs, Format, RequestArgs};
 use crate::failure::{Failure, Kind};
 use crate::kubectl::Agent;
 use crate::output::{Report, Table, print};
@@ -66,7 +69,11 @@ pub struct Pair {
 }
 
 /// Runs a subcommand.
-pub async fn run(command: AuthzCommand, output: Format) -> Result<(), Failure> {
+pub async fn run(
+    connection: &ConnectionArgs,
+    command: AuthzCommand,
+    output: Format,
+) -> Result<(), Failure> {
     match command {
         AuthzCommand::Check {
             from,
@@ -77,17 +84,25 @@ pub async fn run(command: AuthzCommand, output: Format) -> Result<(), Failure> {
             request,
             cluster,
         } => {
-            let client = [
-                ("client", Some(from)),
-                ("address", address.map(|address| address.to_string())),
-                ("tcp", tcp.then(String::new)),
-            ];
+            let agent = Agent::new(&cluster);
+            let ask = async |client: &str| {
+                let client = [
+                    ("client", Some(client.to_owned())),
+                    ("address", address.map(|address| address.to_string())),
+                    ("tcp", tcp.then(String::new)),
+                ];
+                let client = client
+                    .into_iter()
+                    .filter_map(|(name, value)| Some((name, value?)));
+                check(&agent, client, &to, &request).await
+            };
 
-            let client = client
-                .into_iter()
-                .filter_map(|(name, value)| Some((name, value?)));
-
-            let mut check = check(&cluster, client, &to, &request).await?;
+            let mut check = match Identities::find(connection, &agent, from).await {
+                Identities::One(client) => ask(&client).await?,
+                Identities::Either { own, without_proxy } => ask(&own)
+                    .await?
+                    .or_without_proxy(&ask(&without_proxy).await?),
+            };
             if let Some(port) = port {
                 check.ports.retain(|known| known.port == port);
             }
@@ -104,10 +119,21 @@ pub async fn run(command: AuthzCommand, output: Format) -> Result<(), Failure> {
         }
         AuthzCommand::PlainText { cluster } => print(&plain_text::fetch(&cluster).await?, output),
         AuthzCommand::Matrix { from, cluster } => {
-            let clients = from.into_iter().map(|client| ("client", client));
+            let agent = Agent::new(&cluster);
+            let mut clients = Vec::new();
+            for name in from {
+                match Identities::find(connection, &agent, name).await {
+                    Identities::One(client) => clients.push(client),
+                    Identities::Either { own, without_proxy } => {
+                        clients.extend([own, without_proxy])
+                    }
+                }
+            }
+
+            let clients = clients.into_iter().map(|client| ("client", client));
             let query = explain_request::encode(clients, &RequestArgs::default())?;
             print(
-                &parse::<Matrix>(&page(&cluster, &format!("access?{query}")).await?)?,
+                &parse::<Matrix>(&page(&agent, &format!("access?{query}")).await?)?,
                 output,
             )
         }
@@ -115,7 +141,7 @@ pub async fn run(command: AuthzCommand, output: Format) -> Result<(), Failure> {
 }
 
 async fn check(
-    cluster: &KubectlArgs,
+    agent: &Agent<'_>,
     client: impl Iterator<Item = (&'static str, String)>,
     to: &ServiceId,
     request: &RequestArgs,
@@ -123,19 +149,16 @@ async fn check(
     let query = explain_request::encode(client, request)?;
     parse(
         &page(
-            cluster,
+            agent,
             &format!("access/{}/{}?{query}", to.namespace, to.name),
         )
         .await?,
     )
 }
 
-/// Requests a page that only agents with sidecars have.
-async fn page(cluster: &KubectlArgs, path: &str) -> Result<String, Failure> {
-    Agent::new(cluster)
-        .page(path)
-        .await
-        .map_err(explain_missing_page)
+/// Requests a page that earlier releases have only with sidecars.
+async fn page(agent: &Agent<'_>, path: &str) -> Result<String, Failure> {
+    agent.page(path).await.map_err(explain_missing_page)
 }
 
 pub(super) fn explain_missing_page(failure: Failure) -> Failure {
@@ -143,7 +166,7 @@ pub(super) fn explain_missing_page(failure: Failure) -> Failure {
         Kind::NotFound if !failure.cause().contains("no agent runs") => {
             let cause = "the agent of the cluster has an older release, or no sidecars";
             Failure::new(Kind::Refused, cause)
-                .hint("sidecars enforce policies: docs/tasks/sidecars.md")
+                .hint("upgrade the cluster; plaintext clients are known only with sidecars: docs/tasks/sidecars.md")
         }
         _ => failure,
     }
@@ -154,6 +177,27 @@ fn parse<'p, T: Deserialize<'p>>(page: &'p str) -> Result<T, Failure> {
 }
 
 impl Check {
+    /// The decisions for a client of which some pods can lack a proxy. `other` has the decisions for
+    /// these pods.
+    #[must_use]
+    pub fn or_without_proxy(mut self, other: &Self) -> Self {
+        for (port, other) in self.ports.iter_mut().zip(&other.ports) {
+            for own in &mut port.decisions {
+                let differs = |it: &&Decision| {
+                    it.verdict != own.verdict && it.pods.iter().any(|pod| own.pods.contains(pod))
+                };
+                if let Some(other) = other.decisions.iter().find(differs) {
+                    own.reason = format!(
+                        "{} if the client has a proxy ({}); {} if it has none ({})",
+                        own.verdict, own.reason, other.verdict, other.reason
+                    );
+                    "depends".clone_into(&mut own.verdict);
+                }
+            }
+        }
+        self
+    }
+
     /// An error if some pods refuse the call.
     pub fn to_result(&self) -> Result<(), Failure> {
         let mut decisions = self.ports.iter().flat_map(|port| &port.decisions);

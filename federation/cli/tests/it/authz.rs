@@ -4,6 +4,8 @@ use federation_cli::output::Report;
 use federation_cli::verbs::authz::{Check, Matrix};
 use serde_json::{Value, json};
 
+use crate::fake_cluster::{FakeCluster, forward_to_agent};
+
 fn decision(verdict: &str, reason: &str, pods: &[&str]) -> Value {
     let enforced_by = if reason.contains("no sidecar") {
         None
@@ -60,4 +62,49 @@ fn matrix_lists_clients_by_result() {
 
     let matrix: Matrix = serde_json::from_value(pairs).unwrap();
     insta::assert_snapshot!(matrix.to_text());
+}
+
+fn check_page(verdict: &str) -> Value {
+    let decisions = [decision(verdict, "a rule", &["10.0.1.1:8080"])];
+    let ports = json!([{ "port": 80, "protocol": "HTTP/1.1", "decisions": decisions }]);
+    json!({ "host": "pay.shop.svc.cluster.local", "client": null, "ports": ports })
+}
+
+#[test]
+fn result_depends_on_a_proxy_that_the_client_may_lack() {
+    let verdict = |own, without_proxy| {
+        let [own, without_proxy]: [Check; 2] =
+            [own, without_proxy].map(|it| serde_json::from_value(check_page(it)).unwrap());
+        own.or_without_proxy(&without_proxy).ports[0].decisions[0]
+            .verdict
+            .clone()
+    };
+
+    assert_eq!(verdict("allowed", "refused"), "depends");
+    assert_eq!(verdict("refused", "refused"), "refused");
+}
+
+#[test]
+fn client_without_a_proxy_is_checked_as_the_gateway_of_its_cluster() {
+    let agent = |proxies: &str| {
+        forward_to_agent(vec![
+            ("/client", json!({ "proxies": proxies }).to_string()),
+            ("/access/shop/pay", check_page("refused").to_string()),
+        ])
+    };
+    let east = agent("none").replace("*port-forward*", "*kind-east*port-forward*");
+    let pods = "*'get pods -l'*) echo 'agent True';;\n*config*) echo '{}';;";
+
+    let cluster = FakeCluster::new();
+    cluster.program("kubectl", &format!("{pods}\n{east}\n{}", agent("unknown")));
+    let saved = json!({ "context": "kind-east", "kubeconfig": [], "namespace": "isthmus-system" });
+    cluster.write(
+        "clusterset.json",
+        &json!({ "clusters": { "east": saved } }).to_string(),
+    );
+
+    let output = cluster.isthmus(&["authz", "check", "--from=east/shop/front", "--to=pay.shop"]);
+    let notes = String::from_utf8_lossy(&output.stderr);
+    assert!(notes.contains("policies see it as east/none"), "{output:?}");
+    assert_eq!(output.status.code(), Some(1));
 }

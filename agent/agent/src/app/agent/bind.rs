@@ -108,16 +108,17 @@ impl Agent {
             jwks_failures: JwksFailures::default(),
         };
 
-        // The mesh, if Envoys follow routes and policies.
+        // The translation of routes and policies.
         let feeds = feeds.kubernetes;
         let mesh = MeshParts::start(&shared, feeds.as_ref(), &local_api, process)?;
-        let ir = mesh.ir;
+        let ir = mesh.proxy_ir;
         let global_hosts =
             GlobalHosts::bind(&config, mesh.translations.clone(), &mut registry).await?;
         registry.register_collector(Box::new(LoadCollector(shared.loads.clone())));
-        let diagnostic_pages = ir
-            .clone()
-            .map(|ir| agent_diagnostics::pages(ir, local_api.plain_text_clients()));
+        let diagnostic_pages = match ir.clone() {
+            Some(ir) => agent_diagnostics::pages(ir, local_api.plain_text_clients()),
+            None => agent_diagnostics::access_pages(mesh.ir.clone()),
+        };
 
         let leader_link = watch::Sender::new(None);
         let limits = ir
@@ -249,7 +250,7 @@ impl Agent {
             gateways: local_api.gateways(),
             gateway_hosts: gateway_hosts.subscribe(),
             xds: local_api.xds_status(),
-            ir,
+            ir: mesh.ir,
             kubernetes: kubernetes.as_ref().map(KubernetesTasks::status),
             replica: replicas.as_ref().map(ReplicaTasks::status),
         };
@@ -265,7 +266,7 @@ impl Agent {
             .json("/status", page(StatusPage::render))
             .json("/view", page(StatusPage::render_view))
             .json("/view/stored", page(StatusPage::render_stored_view))
-            .merge(diagnostic_pages.unwrap_or_default());
+            .merge(diagnostic_pages);
 
         let gates = ReadinessGates {
             source: process.readiness.register("objects of the cluster"),

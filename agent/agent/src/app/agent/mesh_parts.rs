@@ -1,4 +1,4 @@
-//! The parts of the agent for Envoys that follow routes and policies.
+//! The parts of the agent that translate routes and policies.
 
 use agent_xds::MeshReceiver;
 use federation_kit::daemon::Process;
@@ -12,12 +12,17 @@ use crate::mesh::analysis::MeshAnalysis;
 use crate::mesh::{self, Translations};
 use crate::planner::MeshPlanner;
 
-/// Each part is `None` if neither sidecars nor standalone Envoys are in the mesh.
+/// The translation also runs without proxies, because the east-west gateways enforce
+/// AuthorizationPolicies.
 pub(super) struct MeshParts {
-    pub(super) planner: Option<MeshPlanner>,
+    pub(super) planner: MeshPlanner,
     pub(super) sidecars: Option<SidecarTasks>,
-    pub(super) analysis: Option<MeshAnalysis>,
-    pub(super) ir: Option<MeshReceiver>,
+    pub(super) analysis: MeshAnalysis,
+    /// For diagnostics.
+    pub(super) ir: MeshReceiver,
+    /// `None` if neither sidecars nor standalone Envoys are in the mesh.
+    pub(super) proxy_ir: Option<MeshReceiver>,
+    /// `None` if `proxy_ir` is.
     pub(super) translations: Option<Translations>,
 }
 
@@ -36,27 +41,24 @@ impl MeshParts {
             objects,
             shared.jwks_failures.clone(),
             process,
-        )?
-        .unzip();
-        let sidecars = shared.sidecar_tasks(mesh.as_ref());
+        )?;
+        let sidecars = shared.sidecar_tasks(&mesh);
 
-        let analysis = mesh.as_ref().map(|mesh| {
-            let rejected = local_api.xds_status().rejected_resources();
-            MeshAnalysis::new(
-                mesh.settings.clone(),
-                mesh.translations.clone(),
-                rejected,
-                sidecars.is_some(),
-            )
-        });
+        let analysis = MeshAnalysis::new(
+            mesh.settings.clone(),
+            mesh.translations.clone(),
+            local_api.xds_status().rejected_resources(),
+            feeds.is_some(),
+        );
 
-        let (ir, translations) = mesh.map(|mesh| (mesh.ir, mesh.translations)).unzip();
+        let has_proxies = mesh.settings.has_proxies();
         Ok(Self {
             planner,
             sidecars,
             analysis,
-            ir,
-            translations,
+            proxy_ir: has_proxies.then(|| mesh.ir.clone()),
+            ir: mesh.ir,
+            translations: has_proxies.then_some(mesh.translations),
         })
     }
 }

@@ -45,7 +45,7 @@ pub(super) struct PlannerParts {
     pub(super) budget: ImportBudget,
     pub(super) dns_table: SharedTable,
     pub(super) data_plane: ConfigSender,
-    pub(super) mesh: Option<MeshPlanner>,
+    pub(super) mesh: MeshPlanner,
     pub(super) local: watch::Sender<Arc<LocalView>>,
     pub(super) failover_inputs: watch::Sender<Arc<FailoverInputs>>,
     pub(super) gateway_hosts: GatewayHosts,
@@ -71,7 +71,7 @@ impl PlannerParts {
         // Publishing before the objects are loaded would withdraw all exports.
         let source = loaded(shared.source.clone()).await?;
         let mut mesh = self.mesh;
-        if let Some(mesh) = &mut mesh {
+        if config.mesh_settings().has_proxies() {
             // Otherwise, the exports of services with sidecars would change back and forth.
             let _ = timeout(SIDECARS_TIMEOUT, mesh.listed()).await;
         }
@@ -114,7 +114,7 @@ impl PlannerParts {
         let mut effective_view = ViewTracker::new(effective, status, self.effective_view);
         let view = effective_view.with_peers(&view, &source.objects.overrides(), &at_start);
 
-        let local = local_views.get(&source, &view, mesh.as_mut(), at_start.now);
+        let local = local_views.get(&source, &view, &mut mesh, at_start.now);
         let local = effective_view.effective.with_claims(&local, at_start.now);
         effective_view.begin_startup_check(&local, &view);
         // Before the health checks start, which forget the endpoints that it lacks.

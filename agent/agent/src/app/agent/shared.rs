@@ -59,7 +59,7 @@ impl Shared {
     }
 
     /// `None` unless sidecars are configured.
-    pub(super) fn sidecar_tasks(&self, mesh: Option<&MeshChannels>) -> Option<SidecarTasks> {
+    pub(super) fn sidecar_tasks(&self, mesh: &MeshChannels) -> Option<SidecarTasks> {
         let kubernetes = self.config.kubernetes()?;
         let sidecars = kubernetes.sidecars.as_ref()?;
         Some(SidecarTasks::new(
@@ -67,7 +67,7 @@ impl Shared {
             kubernetes,
             sidecars,
             self.source.clone(),
-            mesh?,
+            mesh,
         ))
     }
 

@@ -41,6 +41,7 @@ pub(super) async fn kubernetes(
     let options = SourceOptions {
         gateway_service: Some(config.gateway_service.clone()),
         sidecars: config.sidecars.is_some(),
+        root: config.mesh_settings().root,
         cluster_domain: cluster_domain.clone(),
         snapshot: directory.join("objects.snapshot"),
         ..SourceOptions::default()
@@ -80,7 +81,7 @@ async fn watch_kubernetes(
             .wait_for(|observed| observed.complete)
             .await
             .is_ok()
-            && (config.sidecars.is_none() || mesh.wait_for(Option::is_some).await.is_ok())
+            && mesh.wait_for(Option::is_some).await.is_ok()
     });
 
     let complete = tokio::select! {

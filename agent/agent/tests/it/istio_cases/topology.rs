@@ -9,7 +9,7 @@ use agent_agent::config::Config;
 use agent_manifests::yaml::Node;
 use agent_testkit::resources::pod;
 use agent_translate::MeshSettings;
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Result, anyhow};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -107,9 +107,7 @@ impl Topology {
         let file = format!("{AGENT}sidecars = {}", inline_toml(&settings));
         let config = Config::parse(Path::new("settings"), &file)
             .map_err(|problem| anyhow!("{problem:?}"))?;
-        config
-            .mesh_settings()
-            .context("the settings disable the mesh")
+        Ok(config.mesh_settings())
     }
 
     /// The pods, and an EndpointSlice for each Service with a selector.

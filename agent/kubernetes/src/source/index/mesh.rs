@@ -1,4 +1,5 @@
-//! What sidecars and Gateways need to know: Services and pods. Also routes, for their status.
+//! All Services and pods, for policies, the owners of addresses, and proxies. Also routes, for
+//! their status.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -11,10 +12,10 @@ use federation_model::{Namespace, ServiceId, Zone};
 
 use super::local::LocalIndex;
 
-/// Follows the objects of the other indexes. Without sidecars it stays empty.
+/// Follows the objects of the other indexes. Without proxies it has no routes and no zones.
 #[derive(Debug, Default)]
 pub(in crate::source) struct MeshIndex {
-    enabled: bool,
+    has_proxies: bool,
     cluster_ips: HashMap<ServiceId, Vec<IpAddr>>,
     with_failover_label: BTreeSet<ServiceId>,
     objects: MeshObjects,
@@ -25,15 +26,17 @@ pub(in crate::source) struct MeshIndex {
 }
 
 impl MeshIndex {
-    pub(super) fn new(enabled: bool) -> Self {
+    pub(super) fn new(has_proxies: bool) -> Self {
         Self {
-            enabled,
+            has_proxies,
+            // An empty cluster is published too.
+            objects_changed: true,
             ..Self::default()
         }
     }
 
-    pub(in crate::source) fn is_enabled(&self) -> bool {
-        self.enabled
+    pub(in crate::source) fn has_proxies(&self) -> bool {
+        self.has_proxies
     }
 
     /// Sets the cluster IPs of a Service; `None` for a deleted one.
@@ -42,9 +45,6 @@ impl MeshIndex {
         id: &ServiceId,
         cluster_ips: Option<Vec<IpAddr>>,
     ) {
-        if !self.enabled {
-            return;
-        }
         match cluster_ips {
             Some(cluster_ips) => drop(self.cluster_ips.insert(id.clone(), cluster_ips)),
             None => drop(self.cluster_ips.remove(id)),
@@ -58,9 +58,7 @@ impl MeshIndex {
         id: &ServiceId,
         cluster_ips: Option<&Vec<IpAddr>>,
     ) {
-        if self.enabled {
-            self.objects_changed |= self.objects.derived_services.set(id, cluster_ips.cloned());
-        }
+        self.objects_changed |= self.objects.derived_services.set(id, cluster_ips.cloned());
     }
 
     pub(super) fn set_failover_label(&mut self, id: &ServiceId, has_label: bool) {
@@ -77,9 +75,7 @@ impl MeshIndex {
 
     /// Records that the Service or its endpoints changed.
     pub(in crate::source) fn endpoints_changed(&mut self, id: &ServiceId) {
-        if self.enabled {
-            self.changed_services.insert(id.clone());
-        }
+        self.changed_services.insert(id.clone());
     }
 
     /// Sets the labels of a namespace; `None` for a deleted one.
@@ -88,19 +84,17 @@ impl MeshIndex {
         name: &Namespace,
         labels: Option<BTreeMap<String, String>>,
     ) {
-        if self.enabled {
-            self.objects_changed |= self.objects.namespaces.set(name, labels.map(Arc::new));
-        }
+        self.objects_changed |= self.objects.namespaces.set(name, labels.map(Arc::new));
     }
 
     pub(in crate::source) fn set_proxy_user(&mut self, name: &Namespace, user: Option<ProxyUser>) {
-        if self.enabled {
+        if self.has_proxies {
             self.objects_changed |= self.objects.proxy_users.set(name, user);
         }
     }
 
     pub(in crate::source) fn set_zone(&mut self, node: &Arc<str>, zone: Option<Zone>) {
-        if self.enabled {
+        if self.has_proxies {
             self.objects_changed |= self.objects.zones.set(node, zone.map(Arc::new));
         }
     }
@@ -112,7 +106,8 @@ impl MeshIndex {
             ..
         } = &mut self.objects;
 
-        let (own, other) = if has_sidecar {
+        // A sidecar from an earlier installation gets no configuration, and enforces nothing.
+        let (own, other) = if has_sidecar && self.has_proxies {
             (pods, pods_without_sidecar)
         } else {
             (pods_without_sidecar, pods)
@@ -152,7 +147,7 @@ impl MeshIndex {
         key: &ObjectKey,
         route: Option<Box<RouteObject>>,
     ) {
-        if self.enabled {
+        if self.has_proxies {
             self.objects_changed |= self
                 .objects
                 .routes
@@ -185,7 +180,7 @@ impl MeshIndex {
                     ..service
                 })),
                 Some(Err(error)) => {
-                    tracing::warn!(service = %id, %error, "sidecars keep the last valid state of a Service");
+                    tracing::warn!(service = %id, %error, "keeping the last valid state of a Service");
                     continue;
                 }
             };

@@ -1,4 +1,4 @@
-//! Pods: those with a sidecar, and the labels of the others, for subsets.
+//! Pods: their addresses and labels, and whether they have a sidecar.
 
 use std::collections::BTreeSet;
 

@@ -53,7 +53,7 @@ async fn last_change_before_the_drain_is_written() {
     let path = directory.path().join("snapshot");
     let (live, states) = watch::channel(None);
     let (trigger, watcher) = federation_kit::drain::channel();
-    let keeping = tokio::spawn(keep(path.clone(), states, watcher));
+    let keeping = tokio::spawn(keep(path.clone(), states, no_owners(), watcher));
     let state = SourceState {
         objects: objects(),
         ..SourceState::default()
@@ -72,7 +72,7 @@ async fn each_change_is_written_within_a_second() {
     let path = directory.path().join("snapshot");
     let (live, states) = watch::channel(None);
     let (_trigger, watcher) = federation_kit::drain::channel();
-    let mut keeping = std::pin::pin!(keep(path.clone(), states, watcher));
+    let mut keeping = std::pin::pin!(keep(path.clone(), states, no_owners(), watcher));
 
     for (objects, millis) in [(LocalObjects::default(), 10), (objects(), 1_000)] {
         live.send_replace(Some(Arc::new(SourceState {
@@ -84,4 +84,8 @@ async fn each_change_is_written_within_a_second() {
             .unwrap_err();
         assert_eq!(read(&path).unwrap().unwrap().objects, objects);
     }
+}
+
+fn no_owners() -> EndpointOwners {
+    EndpointOwners::new(RootNamespaces::default(), watch::channel(None).1)
 }
