@@ -110,6 +110,7 @@ refuse --set 'gateway.importsFrom={10.0.0.1}'
 [ "$(grep -A4 endPort network.yaml | grep -c -e namespaceSelector -e 192.0.2.0/24 -e 2001:db8::/64)" = 3 ] ||
     problem "the NetworkPolicy does not name the clients of imports"
 refuse --set gateway.accessLog=yes
+refuse --set gateway.proxyProtocol=true
 # logs MODE ARGUMENT...: the east-west gateways have this access log. Empty: off.
 logs() {
     expected=$1
@@ -126,6 +127,7 @@ refuse --set login.apiGroup=example.com
     problem "the roles of an installation of release 0.4 change their API group"
 clean_up_job() { "$bin/helm" template isthmus "$here" --values "$here/ci/agent-values.yaml" "$@" | grep 'name: isthmus-clean-up-'; }
 [ "$(clean_up_job)" != "$(clean_up_job --set image.tag=next)" ] || problem "a new image changes the immutable pod of a Job"
+clean_up_job --set dns.coredns=none >/dev/null || problem "without CoreDNS, no hook removes the failover endpoints"
 # A copy of the chart, as dist.sh changes it.
 cp -R "$here" published
 printf 'annotations: {isthmus.dev/published-image: isthmus}\n' >>published/Chart.yaml

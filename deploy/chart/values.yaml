@@ -390,7 +390,7 @@ gateway:
            relayConnections: 0, relayConnectionsPerSecond: 0, maxHandshakes: 0}
   # Whether a load balancer puts a PROXY protocol header (version 1 or 2) before each connection. Others are then refused.
   proxyProtocol: false
-  # Address ranges that may send that header, as the gateway sees them. Other peers are refused. Default: all.
+  # Address ranges that may send that header, as the gateway sees them. Other peers are refused. Required with proxyProtocol.
   proxyProtocolFrom: []
   # Address ranges that may use imports, besides the pods and nodes of this cluster.
   importsFrom: []

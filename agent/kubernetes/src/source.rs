@@ -6,7 +6,8 @@
 //!
 //! Reading order: [`kinds`] (how objects are decoded) → `watch` (one watch per kind) → `discovery`
 //! (which CRDs there are) → `message` → `index` (all known objects) and `board` (the progress of
-//! the watches) → `publisher` → `snapshot` (objects on disk) → `heartbeat` → [`status`].
+//! the watches) → `publisher` → `snapshot` (objects on disk) → `heartbeat` → `release` →
+//! [`status`].
 //!
 //! Tests: tables and properties beside each module; faults of the API server in `tests/it`.
 
@@ -20,6 +21,7 @@ mod message;
 mod metrics;
 mod problems;
 mod publisher;
+mod release;
 mod snapshot;
 mod status;
 mod warnings;
@@ -175,6 +177,7 @@ impl KubernetesSource {
         }
 
         tasks.spawn(heartbeat::run(self.client.clone(), self.status));
+        tasks.spawn(release::follow(self.client.clone(), out.clone()));
         let routes = Arc::new(routes);
         tasks.spawn(Discovery::new(self.client, Arc::clone(&routes), out, rediscover).run());
 

@@ -40,7 +40,6 @@ pub enum Action {
     ApplySlice {
         /// Namespace and name.
         name: ObjectName,
-        /// The ServiceImport that owns it.
         owner: Owner,
         content: SliceContent,
     },
@@ -70,11 +69,20 @@ pub enum Action {
     Delete { object: Object, uid: String },
 }
 
-/// The ServiceImport that owns an object in the same namespace.
+/// The object with whose deletion Kubernetes deletes another one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Owner {
+    pub kind: OwnerKind,
     pub name: String,
     pub uid: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OwnerKind {
+    /// A ServiceImport in the same namespace.
+    Import,
+    /// The ClusterRole of the agent, which an uninstallation deletes.
+    Release,
 }
 
 impl Action {
@@ -89,6 +97,10 @@ impl Action {
         else {
             return None;
         };
+
+        if owner.kind != OwnerKind::Import {
+            return None;
+        }
 
         let import = owner.name.parse().ok()?;
         Some(Object::Import(ServiceId {

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use federation_model::{ServiceId, SharedMap};
 
-use super::action::{Action, Object, Owner};
+use super::action::{Action, Object, Owner, OwnerKind};
 use super::desired::DesiredObjects;
 use super::observed::{ObservedObject, ObservedObjects};
 
@@ -123,6 +123,7 @@ fn import_owner<'a>(import: &'a ServiceId, observed: &'a ObservedObjects) -> Opt
         .get(import)
         .filter(|import| import.managed && !import.deleting)?;
     Some(OwnerRef {
+        kind: OwnerKind::Import,
         name: import.name.as_str(),
         uid: &existing.uid,
     })
@@ -130,6 +131,7 @@ fn import_owner<'a>(import: &'a ServiceId, observed: &'a ObservedObjects) -> Opt
 
 #[derive(Debug, Clone, Copy)]
 struct OwnerRef<'a> {
+    kind: OwnerKind,
     name: &'a str,
     uid: &'a str,
 }
@@ -137,6 +139,7 @@ struct OwnerRef<'a> {
 impl OwnerRef<'_> {
     fn to_owner(self) -> Owner {
         Owner {
+            kind: self.kind,
             name: self.name.to_owned(),
             uid: self.uid.to_owned(),
         }

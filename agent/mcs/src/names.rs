@@ -13,6 +13,8 @@ pub use agent_objects::{SERVICE_NAME, SLICE_MANAGED_BY};
 
 /// The field manager of all writes.
 pub const FIELD_MANAGER: &str = "isthmus-agent";
+/// The ClusterRole of the agent in the chart.
+pub const RELEASE_ROLE: &str = "isthmus-agent";
 /// The label that marks a managed ServiceImport, derived Service or ClusterProperty.
 pub const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 /// The value of [`MANAGED_BY`] on managed objects.

@@ -24,6 +24,8 @@ pub struct ObservedObjects {
     pub labeled: SharedMap<ServiceId, Arc<LabeledService>>,
     /// Whether labels start and end exports: the feature is on, and the labels can be read.
     pub exports_by_label: bool,
+    /// The uid of the ClusterRole [`RELEASE_ROLE`](crate::names::RELEASE_ROLE), if it is known.
+    pub release_uid: Option<String>,
     /// All ServiceExports, with their conditions of the types that this controller sets, sorted by
     /// type.
     pub exports: SharedMap<ServiceId, Arc<ObservedObject<Vec<ObservedCondition>>>>,
@@ -62,7 +64,7 @@ pub struct ObservedObject<T> {
     /// last. It shows whether an additional label is from this controller or from another field
     /// manager.
     pub applied_hash: Option<String>,
-    /// The uid in `ownerReferences`, if the only owner is a ServiceImport.
+    /// The uid in `ownerReferences`, if the only owner is a ServiceImport or a ClusterRole.
     pub owner_uid: Option<String>,
     /// The content; `None` if this controller would never write it.
     pub content: Option<T>,

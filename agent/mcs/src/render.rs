@@ -14,7 +14,7 @@ use federation_model::Namespace;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Map, Value, json};
 
-use super::action::{Action, Object, Owner};
+use super::action::{Action, Object, Owner, OwnerKind};
 use super::crd;
 use super::names::{CONTENT_HASH, MANAGED_BY, MANAGED_BY_VALUE};
 use super::observed::{McsVersion, ObjectName, ObservedObjects};
@@ -110,12 +110,16 @@ fn mcs_version(version: McsVersion) -> String {
     format!("{}/{}", crd::MCS_GROUP, version.as_str())
 }
 
-/// The metadata of an object that a ServiceImport owns. `controller` is false, because a
-/// ServiceImport does not control it (KEP-1645).
+/// The metadata of an object with an owner. `controller` is false, because a ServiceImport does not
+/// control it (KEP-1645).
 fn owned_metadata(version: McsVersion, name: &ObjectName, owner: &Owner) -> Map<String, Value> {
+    let (api_version, kind) = match owner.kind {
+        OwnerKind::Import => (mcs_version(version), "ServiceImport"),
+        OwnerKind::Release => ("rbac.authorization.k8s.io/v1".to_owned(), "ClusterRole"),
+    };
     let owners = json!([{
-        "apiVersion": mcs_version(version),
-        "kind": "ServiceImport",
+        "apiVersion": api_version,
+        "kind": kind,
         "name": owner.name,
         "uid": owner.uid,
         "controller": false,

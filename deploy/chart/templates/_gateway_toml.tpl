@@ -6,10 +6,11 @@ data_dir = "/var/lib/isthmus/gateway"
 listen = "{{ .Values.listenAddress }}:15443"
 internal_listen = "{{ .Values.listenAddress }}:15444"
 {{- if .Values.gateway.proxyProtocol }}
-proxy_protocol = true
-{{- with .Values.gateway.proxyProtocolFrom }}
-proxy_protocol_from = {{ toJson . }}
+{{- if not .Values.gateway.proxyProtocolFrom }}
+{{- fail "gateway.proxyProtocol lets a peer name any source: set gateway.proxyProtocolFrom to the address ranges of the load balancer, for example --set 'gateway.proxyProtocolFrom={10.0.0.0/24}'" }}
 {{- end }}
+proxy_protocol = true
+proxy_protocol_from = {{ toJson .Values.gateway.proxyProtocolFrom }}
 {{- end }}
 {{- if .Values.gateway.hbone }}
 hbone_listen = "{{ .Values.listenAddress }}:15008"

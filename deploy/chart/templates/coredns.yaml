@@ -11,7 +11,10 @@ on other platforms. */}}
 {{- define "isthmus.dnsRoles" }}
 {{- $root := index . 0 }}{{- $account := index . 1 }}
 {{- $isHook := eq $account "isthmus-coredns" }}
-{{- range $kind, $name := dict "Role" $account "ClusterRole" (index . 2) }}
+{{- $managesDns := eq $root.Values.dns.coredns "manage" }}
+{{- $roles := dict "ClusterRole" (index . 2) }}
+{{- if $managesDns }}{{- $_ := set $roles "Role" $account }}{{- end }}
+{{- range $kind, $name := $roles }}
 {{- range $suffix := list "" "Binding" }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -32,7 +35,9 @@ subjects:
   - {kind: ServiceAccount, name: {{ $account }}, namespace: {{ $root.Release.Namespace }}}
 {{- else if eq $kind "ClusterRole" }}
 rules:
+  {{- if $managesDns }}
   - {apiGroups: [operator.openshift.io], resources: [dnses], resourceNames: [default], verbs: [get, patch]}
+  {{- end }}
   {{- if $isHook }}
   - {apiGroups: [apps], resources: [deployments], resourceNames: [isthmus-agent], verbs: [get]}
   {{- if $root.Values.agent.write }}
@@ -70,7 +75,7 @@ spec:
     - name: clean-up
       image: {{ include "isthmus.image" . }}
       imagePullPolicy: {{ .Values.image.pullPolicy }}
-      command: [/usr/local/bin/isthmus-agent, clean-up{{ if .Values.agent.write }}, --failover-endpoints{{ end }}{{ if .Values.dns.restart }}, --restart-coredns{{ end }}]
+      command: [/usr/local/bin/isthmus-agent, clean-up{{ if .Values.agent.write }}, --failover-endpoints{{ end }}{{ if ne .Values.dns.coredns "manage" }}, --keep-dns{{ else if .Values.dns.restart }}, --restart-coredns{{ end }}]
       resources:
         requests: {cpu: 10m, memory: 32Mi}
         limits: {memory: 128Mi}
@@ -81,7 +86,7 @@ spec:
   tolerations: {{- toYaml . | nindent 4 }}
   {{- end }}
 {{- end }}
-{{- if and .Values.agent.enabled (eq .Values.dns.coredns "manage") }}
+{{- if and .Values.agent.enabled (or .Values.agent.write (eq .Values.dns.coredns "manage")) }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -91,7 +96,7 @@ metadata:
     {{- include "isthmus.labels" . | nindent 4 }}
 {{- include "isthmus.corednsHook" . }}
 {{- include "isthmus.dnsRoles" (list . "isthmus-coredns" "isthmus-coredns") }}
-{{- if .Values.agent.write }}
+{{- if and .Values.agent.write (eq .Values.dns.coredns "manage") }}
 {{- include "isthmus.dnsRoles" (list . "isthmus-agent" "isthmus-dns") }}
 {{- end }}
 {{- if dig "networkPolicy" "enabled" false .Values.AsMap }}

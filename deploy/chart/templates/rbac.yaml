@@ -38,6 +38,7 @@ rules:
     resources: [gatewayclasses, gateways, listenersets, referencegrants, backendtlspolicies]
     verbs: [get, list, watch]
   - {apiGroups: [certificates.k8s.io], resources: [certificatesigningrequests], verbs: [watch]}
+  - {apiGroups: [rbac.authorization.k8s.io], resources: [clusterroles], resourceNames: [isthmus-agent], verbs: [get, watch]}
   {{- /* Ingress gateways, waypoints and machines have Services and EndpointSlices, too. */}}
   {{- if or .Values.agent.write (include "isthmus.deploysEnvoys" .) (dig "ambient" "machines" false .Values.AsMap) }}
   - {apiGroups: [""], resources: [services], verbs: [create, patch, delete]}

@@ -47,8 +47,8 @@ pub struct Config {
     /// from other clusters. Others are then refused.
     #[serde(default)]
     pub proxy_protocol: bool,
-    /// With `proxy_protocol`, the address ranges of the load balancers. Other peers are refused.
-    /// Empty: any peer can name any client.
+    /// The address ranges of the load balancers. Other peers are refused. Required with
+    /// `proxy_protocol`.
     #[serde(default)]
     pub proxy_protocol_from: Vec<IpNet>,
     /// Listen address for HBONE: HTTP/2 with mTLS, in which each `CONNECT` request opens a
@@ -195,6 +195,15 @@ impl Config {
                 path,
                 "name",
                 format!("must have 1 to {MAX_NAME} bytes"),
+            ));
+        }
+
+        if self.proxy_protocol && self.proxy_protocol_from.is_empty() {
+            return Err(ConfigError::invalid(
+                path,
+                "proxy_protocol_from",
+                "is required with proxy_protocol, or any peer could name any source; set it to the \
+                 address ranges of the load balancers",
             ));
         }
 
@@ -395,6 +404,10 @@ mod tests {
                 "max_connections",
             ),
             (format!("{LEAST}[egress]\nenable = true\n"), "enable"),
+            (
+                format!("{LEAST}proxy_protocol = true\n"),
+                "proxy_protocol_from",
+            ),
             (LEAST.replace("name", "title"), "title"),
             (
                 LEAST.replace("unix:/run/a.sock", "http://agent:15012"),

@@ -135,7 +135,7 @@ pub struct ProxyState {
     pub relay_limits: RelayLimits,
     /// Whether connections from other clusters start with a PROXY protocol header.
     pub expects_proxy_header: bool,
-    /// The peers that may send that header. Empty: all.
+    /// The peers that may send that header.
     pub proxy_header_senders: Vec<IpNet>,
     /// The port of the internal listener.
     pub internal_port: Option<u16>,

@@ -15,6 +15,9 @@ pub(super) struct CleanUpArgs {
     /// Also remove the east-west gateways from the Services that have failed over
     #[arg(long)]
     failover_endpoints: bool,
+    /// Leave the cluster's DNS as it is
+    #[arg(long, conflicts_with = "restart_coredns")]
+    keep_dns: bool,
     /// Restart the CoreDNS pods instead of waiting up to two minutes for a reload
     #[arg(long)]
     restart_coredns: bool,
@@ -46,6 +49,10 @@ async fn clean_up(args: &CleanUpArgs) -> anyhow::Result<()> {
     if args.failover_endpoints {
         let count = uninstall::remove_failover_slices(&client).await?;
         println!("removed {count} EndpointSlices with east-west gateways");
+    }
+
+    if args.keep_dns {
+        return Ok(());
     }
 
     let restart = if args.restart_coredns {

@@ -1,5 +1,6 @@
 //! The table of the RBAC rules.
 
+use agent_mcs::names::RELEASE_ROLE;
 use federation_model::user::LOGIN_SIGNER;
 
 use super::Scope::{
@@ -76,6 +77,14 @@ pub const RULES: &[Rule] = &[
         READ,
         "local clients must not bypass them through the gateways",
     ),
+    rule(
+        Cluster,
+        "rbac.authorization.k8s.io",
+        "clusterroles",
+        &["get", "watch"],
+        "makes its role the owner of failover endpoints, so that they end with the installation",
+    )
+    .named(RELEASE_ROLE),
     rule(Cluster, MCS, "serviceexports", READ, "reads which Services are exported"),
     rule(Cluster, MCS, "serviceexports/status", &["patch"], "sets the conditions of exports"),
     rule(Cluster, MCS, "serviceimports", WRITE, "writes the imported services"),

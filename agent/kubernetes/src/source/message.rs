@@ -35,6 +35,8 @@ pub(super) enum Message {
     /// What the API server serves.
     Capabilities(Capabilities),
     DiscoveryFailed(ApiServerError),
+    /// The uid of the agent's ClusterRole, if it is known.
+    Release(Option<String>),
 }
 
 /// Why a kind is listed.

@@ -192,6 +192,11 @@ impl Publisher {
                 self.discovery_error = None;
                 Touched::problems(true)
             }
+            Message::Release(uid) => {
+                let touched = Touched::observed(self.index.observed.release_uid != uid);
+                self.index.observed.release_uid = uid;
+                touched
+            }
             Message::DiscoveryFailed(error) => {
                 self.discovery_error = Some(error);
                 Touched::problems(true)

@@ -5,9 +5,10 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::OwnerRef;
-use crate::action::{Action, Object};
+use crate::action::{Action, Object, OwnerKind};
 use crate::content::{DerivedContent, DerivedKind, SliceContent, SliceRole};
 use crate::desired::DesiredObjects;
+use crate::names::RELEASE_ROLE;
 use crate::observed::{ObjectName, ObservedObject, ObservedObjects};
 use crate::render;
 
@@ -32,6 +33,19 @@ pub(super) fn actions(
             continue;
         };
 
+        // After an uninstallation, the gateways must not remain in the Service of a user. Its
+        // ServiceImport remains. While the role is unknown, as at each start, any owner is right.
+        let is_failover = matches!(slice.content.role, SliceRole::Failover { .. });
+        let keeps_owner = is_failover && observed.release_uid.is_none();
+        let owner = match &observed.release_uid {
+            Some(uid) if is_failover => OwnerRef {
+                kind: OwnerKind::Release,
+                name: RELEASE_ROLE,
+                uid,
+            },
+            _ => owner,
+        };
+
         let existing = observed.slices.get(name);
         let content = match desired.confirmed {
             true => Cow::Borrowed(&slice.content),
@@ -41,7 +55,7 @@ pub(super) fn actions(
         };
 
         if super::must_write(existing, observed, true, |existing| {
-            existing.content.as_ref() != Some(&*content) || !owner.owns(existing)
+            existing.content.as_ref() != Some(&*content) || !(keeps_owner || owner.owns(existing))
         }) {
             let name = name.clone();
             let owner = owner.to_owner();

@@ -56,7 +56,9 @@ fn text<'a>(map: Option<&'a BTreeMap<String, String>>, key: &str) -> Option<&'a 
 
 fn owner_uid(meta: &ObjectMeta) -> Option<String> {
     match meta.owner_references.as_deref() {
-        Some([only]) if only.kind == "ServiceImport" => Some(only.uid.clone()),
+        Some([only]) if matches!(&*only.kind, "ServiceImport" | "ClusterRole") => {
+            Some(only.uid.clone())
+        }
         _ => None,
     }
 }

@@ -95,6 +95,7 @@ fn changed_objects(observed: &ObservedObjects, last: &ObservedObjects) -> Option
         namespaces,
         labeled,
         exports_by_label,
+        release_uid,
         exports,
         imports,
         derived,
@@ -106,7 +107,8 @@ fn changed_objects(observed: &ObservedObjects, last: &ObservedObjects) -> Option
     let is_same_cluster = *complete == last.complete
         && *capabilities == last.capabilities
         && *namespaces == last.namespaces
-        && *exports_by_label == last.exports_by_label;
+        && *exports_by_label == last.exports_by_label
+        && *release_uid == last.release_uid;
     if !is_same_cluster {
         return None;
     }

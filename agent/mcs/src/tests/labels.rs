@@ -26,6 +26,7 @@ struct Cluster {
     store: Store,
     labels: Decision,
     has_ready_pod: bool,
+    release_uid: Option<String>,
 }
 
 fn echo() -> ServiceId {
@@ -48,6 +49,7 @@ impl Cluster {
             store,
             labels,
             has_ready_pod: true,
+            release_uid: None,
         };
         cluster.set_remote(&[80, 81], false);
         cluster
@@ -71,6 +73,7 @@ impl Cluster {
         for _ in 0..8 {
             let mut observed = self.store.observe();
             observed.exports_by_label = true;
+            observed.release_uid.clone_from(&self.release_uid);
             observed.labeled.set(&echo(), labeled.clone().map(Arc::new));
 
             let (desired, actions) = decide(&self.input, &observed);
@@ -90,6 +93,28 @@ impl Cluster {
         assert_eq!(ports.is_empty(), slice["endpoints"] == json!([]));
         Some(ports.iter().map(|port| port["name"].clone()).collect())
     }
+}
+
+#[test]
+fn role_of_the_agent_is_the_only_owner_of_a_failover_slice() {
+    let mut cluster = Cluster::new();
+    cluster.has_ready_pod = false;
+    let mut owners = |uid: Option<&str>| {
+        cluster.release_uid = uid.map(str::to_owned);
+        cluster.reconcile();
+        cluster.store.get(SLICE).unwrap()["metadata"]["ownerReferences"].clone()
+    };
+    let role = |uid| {
+        json!([{
+            "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole",
+            "name": "isthmus-agent", "uid": uid, "controller": false,
+        }])
+    };
+
+    assert_eq!(owners(None)[0]["kind"], "ServiceImport");
+    assert_eq!(owners(Some("first")), role("first"));
+    assert_eq!(owners(None), role("first"), "a restart writes nothing");
+    assert_eq!(owners(Some("second")), role("second"));
 }
 
 #[test]

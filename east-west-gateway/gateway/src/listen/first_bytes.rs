@@ -106,10 +106,9 @@ async fn read_proxy_header(
     bytes: &mut Vec<u8>,
 ) -> Result<Option<SocketAddr>, RefusalReason> {
     let senders = &proxy.proxy_header_senders;
-    if !senders.is_empty()
-        && !senders
-            .iter()
-            .any(|range| range.contains(&peer.ip().to_canonical()))
+    if !senders
+        .iter()
+        .any(|range| range.contains(&peer.ip().to_canonical()))
     {
         return Err(RefusalReason::UntrustedProxy);
     }

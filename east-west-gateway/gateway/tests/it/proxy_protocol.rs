@@ -44,6 +44,7 @@ async fn clients_of_haproxy_have_their_own_address_and_share() {
     for option in ["send-proxy", "send-proxy-v2 proxy-v2-options crc32c"] {
         let west = start(&pki, &config, |settings| Config {
             proxy_protocol: true,
+            proxy_protocol_from: vec!["127.0.0.0/8".parse().unwrap()],
             limits,
             ..settings
         })

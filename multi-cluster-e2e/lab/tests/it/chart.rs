@@ -253,13 +253,18 @@ fn chart_grants_agent_exactly_its_permissions() -> anyhow::Result<()> {
 
 #[test]
 fn chart_without_coredns_grants_nothing_in_kube_system() -> anyhow::Result<()> {
-    let granted = permissions_in(&rendered("print-values.yaml", &[])?);
-    assert_eq!(granted, required(false));
-    let granted = permissions_in(&rendered(
-        "print-values.yaml",
-        &["--set", "dns.coredns=none"],
-    )?);
-    assert_eq!(granted, required(false));
+    for mode in ["dns.coredns=print", "dns.coredns=none"] {
+        let (hook, agent): (Vec<Object>, Vec<Object>) =
+            rendered::<Object>("print-values.yaml", &["--set", mode])?
+                .into_iter()
+                .partition(|object| object.metadata.name == "isthmus-coredns");
+        assert_eq!(permissions_in(&agent), required(false));
+
+        // The hook still ends failovers.
+        let of_hook = permissions_in(&hook).into_iter();
+        let resources: BTreeSet<String> = of_hook.map(|(_, _, resource, ..)| resource).collect();
+        assert_eq!(Vec::from_iter(resources), ["deployments", "endpointslices"]);
+    }
     Ok(())
 }
 

@@ -17,6 +17,7 @@ fn slice(index: usize) -> Action {
         owner: agent_mcs::action::Owner {
             name: "echo".to_owned(),
             uid: String::new(),
+            kind: agent_mcs::action::OwnerKind::Import,
         },
         content: SliceContent {
             role: SliceRole::Derived {
