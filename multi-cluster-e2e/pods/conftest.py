@@ -25,6 +25,7 @@ PHASES = {
     "nat": "a cluster behind NAT, and a relay around a cut link",
     "global_dns": "one public name, spill-over and a rehearsed loss of a cluster",
     "labels": "an unchanged application that fails over with two labels, and shared routes",
+    "defaults": "labels, exports and policies with the default values of the chart, without any proxy",
     "uninstall": "`isthmus uninstall`",
     "disaster": "the loss of the cluster with the only server, in a new lab",
     "gitops": "members and grants from Git, in new labs",

@@ -105,7 +105,7 @@ SLOW_WITH_ALL_PODS = [
     on_pods("slow-others", "slow and not (install or platforms or disruption)"),
     on_pods("slow-disruption", "slow and disruption"),
 ]
-E2E_WITH_FEW_PODS = [phase(name) for name in ("disruption", "nat", "global-dns", "labels")]
+E2E_WITH_FEW_PODS = [phase(name) for name in ("disruption", "nat", "global-dns", "labels", "defaults")]
 # From `large-mesh` on, these parts leave pods or chart values behind that would disturb the earlier parts.
 SOAK_IN_SHARED_LAB = [
     on_pods("http-proxy", programs=("squid",)),

@@ -75,7 +75,7 @@ def test_labels_come_and_go_without_a_trace() -> None:
         wait_for(lambda: shop.items("serviceexports,serviceimports"), [])
         wait_for(shop.failover_slices, {})
 
-    assert shop.routes(requests) == [{AT_HOME}] * 3
+    assert shop.routes(requests) == [{AT_HOME}] * len(shop.CLIENTS)
     assert connection.result() == "open"
     assert objects_of_the_user() == before
 
@@ -93,7 +93,7 @@ def test_backend_moves_to_west_and_back_without_a_failed_request(service: str) -
         shop.wait_answered(service, "east")
         shop.wait_answered(service, "east", "udp_destination")
 
-    assert shop.routes(requests) == [{AT_HOME, moved}] * 3
+    assert shop.routes(requests) == [{AT_HOME, moved}] * len(shop.CLIENTS)
     assert {"FailedOver", "FailedBack"} <= events(service)
 
 
@@ -169,7 +169,7 @@ def test_backend_moves_for_good() -> None:
             kubectl("-n", SHOP, "patch", "service/details", "--type=merge", "--patch", without_selector, cluster="east")
             wait_for(lambda: len(shop.items("serviceexports")), len(SERVICES) - 1)
             shop.wait_answered("details", "west")
-        assert shop.routes(requests) == [{AT_HOME, "east west west west"}] * 3
+        assert shop.routes(requests) == [{AT_HOME, "east west west west"}] * len(shop.CLIENTS)
     finally:
         kubectl("apply", "-f", "-", cluster="east", stdin=json.dumps(pods) + json.dumps(service))
         shop.wait_answered("details", "east")
