@@ -3,39 +3,60 @@
 use std::collections::BTreeMap;
 
 use agent_objects::{FailoverPolicyResource, Table};
+use federation_model::Namespace;
 use federation_model::failover_inputs::MAX_POLICIES;
-use federation_model::policy::{FailoverPolicy, Scope};
+use federation_model::policy::{FailoverPolicy, MAX_NAMED, Scope};
 use federation_model::turns::take_turns;
 
 /// Policies by namespace and name.
 pub type Policies = Table<FailoverPolicyResource>;
 
-/// The policy in effect for each scope. If several have the same scope, the first by name wins.
+/// The policy in effect for each scope. The first policy of a scope by name sets the order. Limits
+/// add up: the result has the limits of all policies of that scope and of the wider scopes.
 pub fn effective_policies(policies: &Policies) -> BTreeMap<Scope, FailoverPolicy> {
-    let mut by_scope = BTreeMap::new();
+    let mut by_scope: BTreeMap<Scope, FailoverPolicy> = BTreeMap::new();
     for object in policies.values() {
         for scope in &object.scopes {
             by_scope
                 .entry(scope.clone())
-                .or_insert_with(|| object.policy.clone());
+                .or_insert_with(|| object.policy.clone())
+                .add_limits(&object.policy);
         }
     }
 
-    by_scope
+    let mut effective = by_scope.clone();
+    for (scope, policy) in &mut effective {
+        let namespace = namespace_of(scope).cloned().map(Scope::Namespace);
+        for wider in namespace.iter().chain([&Scope::All]) {
+            if let Some(wider) = by_scope.get(wider) {
+                policy.add_limits(wider);
+            }
+        }
+    }
+    effective
 }
 
 /// The policies that the agent reports to the servers, which reject a report with more than
 /// [`MAX_POLICIES`]. The namespaces take turns.
 pub fn reported(effective: &BTreeMap<Scope, FailoverPolicy>) -> BTreeMap<Scope, FailoverPolicy> {
     let by_namespace = effective.iter().map(|(scope, policy)| {
-        let namespace = match scope {
-            Scope::All => None,
-            Scope::Namespace(namespace) => Some(namespace),
-            Scope::Service(service) => Some(&service.namespace),
+        // The servers also reject a longer list, which several policies can have together.
+        let excluded = policy.excluded_clusters.iter().take(MAX_NAMED);
+        let policy = FailoverPolicy {
+            excluded_clusters: excluded.cloned().collect(),
+            ..policy.clone()
         };
-        (namespace, (scope.clone(), policy.clone()))
+        (namespace_of(scope), (scope.clone(), policy))
     });
     take_turns(by_namespace).take(MAX_POLICIES).collect()
+}
+
+fn namespace_of(scope: &Scope) -> Option<&Namespace> {
+    match scope {
+        Scope::All => None,
+        Scope::Namespace(namespace) => Some(namespace),
+        Scope::Service(service) => Some(&service.namespace),
+    }
 }
 
 #[cfg(test)]
@@ -48,8 +69,59 @@ mod tests {
     use super::*;
 
     fn object(spec: Value) -> Arc<FailoverPolicyResource> {
-        let object = json!({"metadata": {"namespace": "shop", "name": "policy"}, "spec": spec});
+        object_in("shop", spec)
+    }
+
+    fn object_in(namespace: &str, spec: Value) -> Arc<FailoverPolicyResource> {
+        let object = json!({"metadata": {"namespace": namespace, "name": "policy"}, "spec": spec});
         Arc::new(decode(&Document::from_value(&object).unwrap()).unwrap())
+    }
+
+    fn merge(specs: &[(&str, Value)]) -> BTreeMap<Scope, FailoverPolicy> {
+        let policies = specs.iter().enumerate().map(|(index, (namespace, spec))| {
+            let key = ObjectKey::from(format!("{namespace}/p{index}"));
+            (key, object_in(namespace, spec.clone()))
+        });
+        effective_policies(&policies.collect())
+    }
+
+    #[test]
+    fn most_specific_policy_sets_the_order_and_limits_add_up() {
+        let effective = merge(&[
+            ("isthmus-system", json!({"allowedRegions": ["eu", "uk"]})),
+            ("shop", json!({"excludedClusters": ["a"]})),
+            ("shop", json!({"excludedClusters": ["b"]})),
+            ("shop", json!({"services": ["web"], "order": "Latency"})),
+            (
+                "shop",
+                json!({"services": ["web"], "allowedRegions": ["eu", "us"]}),
+            ),
+            ("demo", json!({"allowedRegions": ["us"]})),
+        ]);
+        let policy = |scope: &str| &effective[&scope.parse().unwrap()];
+
+        let web =
+            json!({"order": "Latency", "allowedRegions": ["eu"], "excludedClusters": ["a", "b"]});
+        assert_eq!(*policy("shop/web"), object(web).policy);
+        let shop = json!({"allowedRegions": ["eu", "uk"], "excludedClusters": ["a", "b"]});
+        assert_eq!(*policy("shop/*"), object(shop).policy);
+        assert_eq!(policy("demo/*").allowed_regions, Some([].into()));
+        assert!(policy("*").excluded_clusters.is_empty());
+    }
+
+    #[test]
+    fn report_stays_within_the_limit_of_excluded_clusters() {
+        let excluding = |prefix: &str| {
+            let names = Vec::from_iter((0..MAX_NAMED).map(|number| format!("{prefix}{number}")));
+            ("shop", json!({"excludedClusters": names}))
+        };
+        let count = |policies: &BTreeMap<Scope, FailoverPolicy>| -> usize {
+            policies.values().map(|it| it.excluded_clusters.len()).sum()
+        };
+
+        let effective = merge(&[excluding("a"), excluding("b")]);
+        assert_eq!(count(&effective), 2 * MAX_NAMED);
+        assert_eq!(count(&reported(&effective)), MAX_NAMED);
     }
 
     #[test]
@@ -71,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn first_policy_by_name_wins() {
+    fn first_policy_by_name_sets_the_order() {
         let [a, b] = ["shop/a", "shop/b"].map(|key| ObjectKey::from(key.to_owned()));
         let policies = Policies::from([
             (b, object(json!({"threshold": 20}))),

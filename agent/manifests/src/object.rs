@@ -8,7 +8,7 @@ use std::fmt;
 use agent_objects::source_state::{Problem, Reason, Severity};
 use agent_objects::{
     AnyKind, AnyObject, Document, FieldPath, Finding, ObjectKey, Step, Verdict, fail_closed,
-    fields, is_security_policy,
+    fails_closed, fields,
 };
 use agent_policy::ClusterDomain;
 use agent_translate::analysis::unapplied;
@@ -24,8 +24,8 @@ pub struct Found {
     pub(crate) position: Position,
     pub(crate) id: ObjectId,
     pub(crate) object: AnyObject,
-    /// Whether workloads would be more open without it.
-    pub is_security_policy: bool,
+    /// Whether it can set a limit, and so applies although its file is invalid.
+    pub fails_closed: bool,
     /// The document, if other objects can show errors in its fields.
     pub(crate) document: Option<Node>,
 }
@@ -48,7 +48,7 @@ impl fmt::Display for ObjectId {
 pub struct Contents {
     /// The valid ones.
     pub objects: Vec<Found>,
-    /// For each invalid or unsupported security policy, one that fails closed.
+    /// For each invalid or unsupported security policy or limit, one that fails closed.
     pub replacements: Vec<Found>,
     /// If there are any, the file is invalid.
     pub errors: Vec<Diagnostic>,
@@ -157,6 +157,12 @@ impl Contents {
                 return;
             }
             Ok(Type::Unused(reason, message)) => {
+                // A misspelled kind or API must not end the limits of a FailoverPolicy.
+                if reason == Reason::NotSupported {
+                    self.replacements
+                        .extend(unreadable::keep_local(&node.to_json().to_string()));
+                }
+
                 let kind = base.clone().key("kind");
                 self.warnings.push(Diagnostic {
                     reason,
@@ -248,7 +254,7 @@ fn read(
     mut value: Value,
     cluster_domain: &ClusterDomain,
 ) -> Result<Found, Finding> {
-    let is_security_policy = is_security_policy(&kind.resource);
+    let fails_closed = fails_closed(&kind.resource);
 
     loop {
         match decode(kind, &value, cluster_domain) {
@@ -264,7 +270,7 @@ fn read(
                     position: node.position,
                     id: ObjectId { kind, key },
                     object,
-                    is_security_policy,
+                    fails_closed,
                     document,
                 });
             }

@@ -1,12 +1,14 @@
-//! Rewrites an invalid security policy into a valid one that allows no more than its author can
-//! have meant.
+//! Rewrites an invalid security policy or FailoverPolicy into a valid one that allows no more than
+//! its author can have meant.
 //!
 //! The decoder of the kind says which parts can be read, so this module knows only the outline of
 //! each kind.
 
+mod failover_policy;
+
 use serde_json::{Map, Value, json};
 
-use crate::{AnyKind, Document, Resource, TABLE_KINDS};
+use crate::{AnyKind, Document, FailoverPolicyResource, Kind, Resource, TABLE_KINDS};
 
 type Fields = Map<String, Value>;
 
@@ -20,11 +22,16 @@ pub fn is_security_policy(resource: &Resource) -> bool {
     resource.group == "security.istio.io" || resource.kind == "RateLimitPolicy"
 }
 
-/// The replacement for an invalid resource. `None` if it is no security policy.
+/// Whether a resource of this kind can set a limit, which an error in it must not widen.
+pub fn fails_closed(resource: &Resource) -> bool {
+    is_security_policy(resource) || *resource == FailoverPolicyResource::RESOURCE
+}
+
+/// The replacement for an invalid resource. `None` if it sets no limit.
 pub fn fail_closed(resource: &Resource, object: &Value) -> Option<Value> {
     let kind = &TABLE_KINDS
         .iter()
-        .find(|table| table.kind.resource == *resource && is_security_policy(resource))?
+        .find(|table| table.kind.resource == *resource && fails_closed(resource))?
         .kind;
 
     let spec = object
@@ -34,6 +41,10 @@ pub fn fail_closed(resource: &Resource, object: &Value) -> Option<Value> {
         .unwrap_or_default();
 
     let policy = Policy { kind, spec };
+    if *resource == FailoverPolicyResource::RESOURCE {
+        return failover_policy::replacement(&policy, object);
+    }
+
     let mut metadata = object.get("metadata")?.as_object()?.clone();
 
     let (fields, strictest) = match resource.kind {

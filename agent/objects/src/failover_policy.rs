@@ -15,6 +15,11 @@ use crate::{Document, FieldPath, Finding, Kind, Resource};
 
 /// Policies of this namespace apply to every service of every namespace.
 pub const GLOBAL_NAMESPACE: &str = "isthmus-system";
+/// In `allowedRegions`, it stands for no region, because the list cannot be empty.
+pub const NO_REGION: &str = "isthmus.invalid";
+/// The fields of `spec` that limit where requests may go.
+pub const LIMIT_FIELDS: [&str; 2] = ["allowedRegions", "excludedClusters"];
+pub(crate) const OBJECT_FIELDS: [&str; 5] = ["apiVersion", "kind", "metadata", "spec", "status"];
 /// Maximum of the durations under `spec.return`, in seconds.
 const MAX_SECONDS: u64 = 3_600;
 
@@ -25,6 +30,15 @@ pub struct FailoverPolicyResource {
     pub scopes: BTreeSet<Scope>,
     /// Its rules.
     pub policy: FailoverPolicy,
+}
+
+impl FailoverPolicyResource {
+    /// Whether it has limits, and the defaults in all other fields.
+    pub fn sets_only_limits(&self) -> bool {
+        let mut limits = FailoverPolicy::default();
+        limits.add_limits(&self.policy);
+        !limits.allows_all() && limits == self.policy
+    }
 }
 
 /// `spec`. Missing fields have defaults.
@@ -70,6 +84,8 @@ impl Kind for FailoverPolicyResource {
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let namespace = document.namespace()?;
 
+        // A limit with the wrong indentation must not pass as a policy without limits.
+        document.only_fields(&[], &OBJECT_FIELDS)?;
         let spec = document.spec::<Option<Spec>>()?.unwrap_or_default();
         let scopes = match spec.services {
             None if namespace.as_str() == GLOBAL_NAMESPACE => BTreeSet::from([Scope::All]),
@@ -92,8 +108,10 @@ impl Kind for FailoverPolicyResource {
             }
         };
 
-        if let Some(regions) = &spec.allowed_regions {
+        let mut allowed_regions = spec.allowed_regions;
+        if let Some(regions) = &mut allowed_regions {
             check_count("allowedRegions", regions.len())?;
+            regions.retain(|region| region.as_str() != NO_REGION);
         }
 
         if !spec.excluded_clusters.is_empty() {
@@ -116,7 +134,7 @@ impl Kind for FailoverPolicyResource {
                 }
                 count => count.unwrap_or(default.min_clusters),
             },
-            allowed_regions: spec.allowed_regions,
+            allowed_regions,
             excluded_clusters: spec.excluded_clusters,
             ramp_up: RampUp {
                 hold_ms: millis(

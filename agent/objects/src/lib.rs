@@ -91,8 +91,8 @@ mod traffic_override;
 pub use agent_policy::ClusterDomain;
 pub use document::{DEFAULT_NAMESPACE, Document, Finding, Verdict};
 pub use endpoint_slice::{SERVICE_NAME, SERVICE_NAME_LABEL, SLICE_MANAGED_BY, Slices};
-pub use fail_closed::{fail_closed, is_security_policy};
-pub use failover_policy::{FailoverPolicyResource, GLOBAL_NAMESPACE};
+pub use fail_closed::{fail_closed, fails_closed, is_security_policy};
+pub use failover_policy::{FailoverPolicyResource, GLOBAL_NAMESPACE, LIMIT_FIELDS, NO_REGION};
 pub use field_path::{FieldPath, Step};
 pub use gateway_api::{
     BackendTlsPolicy, GATEWAY_CONTROLLER, Gateway, GatewayClass, GrpcRoute, HttpRoute, ListenerSet,

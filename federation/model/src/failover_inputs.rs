@@ -33,7 +33,8 @@ pub const MAX_SUBSETS: usize = 256;
 pub struct FailoverInputs {
     /// Links to other clusters. Clusters without a measurement are missing.
     pub links: BTreeMap<ClusterId, Link>,
-    /// Failover policies by the services that they apply to.
+    /// Failover policies by the services that they apply to. Each includes the limits of the wider
+    /// scopes.
     pub policies: BTreeMap<Scope, FailoverPolicy>,
     /// The subsets of imports that its routes select. Only the check of a drain uses them. Since
     /// [`RECOVERY_COMMAND_SET`].

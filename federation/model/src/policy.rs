@@ -76,6 +76,17 @@ impl FailoverPolicy {
             && allowed.is_none_or(|allowed| region.is_some_and(|region| allowed.contains(region)))
     }
 
+    /// Adds the limits of `other`. The result allows only the clusters that both policies allow.
+    pub fn add_limits(&mut self, other: &Self) {
+        if let Some(allowed) = &other.allowed_regions {
+            self.allowed_regions
+                .get_or_insert_with(|| allowed.clone())
+                .retain(|region| allowed.contains(region));
+        }
+        self.excluded_clusters
+            .extend(other.excluded_clusters.iter().cloned());
+    }
+
     pub fn allows_all(&self) -> bool {
         self.allowed_regions.is_none() && self.excluded_clusters.is_empty()
     }
@@ -95,7 +106,7 @@ impl Default for FailoverPolicy {
     }
 }
 
-/// The services that a policy applies to. The most specific policy is used. Written as `*`,
+/// The services that a policy applies to. The most specific policy sets the order. Written as `*`,
 /// `shop/*` or `shop/catalog`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use agent_exports::findings::Cluster;
 use agent_objects::admission::{self, Objection};
 use agent_objects::source_state::{Problem, Severity};
-use agent_objects::{fields, is_security_policy};
+use agent_objects::{fails_closed, fields};
 use agent_policy::ClusterDomain;
 use agent_translate::analysis::unapplied;
 use federation_model::{FederationView, TrustDomain};
@@ -115,7 +115,7 @@ fn decide_about_invalid(objection: &Objection, is_rejected: bool) -> Decision {
         return Decision::Reject(finding.to_string());
     }
 
-    let effect = if is_security_policy(resource) {
+    let effect = if fails_closed(resource) {
         "fails closed"
     } else {
         "ignores it"

@@ -78,7 +78,8 @@ pub fn check(objects: &LocalObjects, view: Option<&FederationView>) -> Vec<Probl
     problems
 }
 
-/// Of several policies with the same scope, the first by name applies.
+/// Of several policies with the same scope, the first by name sets the order. The limits of all
+/// apply, so a policy that sets only limits is no problem.
 fn shadowed(objects: &LocalObjects) -> Vec<Problem> {
     let mut owners: BTreeMap<&Scope, &ObjectKey> = BTreeMap::new();
     let mut problems = Vec::new();
@@ -86,14 +87,14 @@ fn shadowed(objects: &LocalObjects) -> Vec<Problem> {
     for (key, policy) in &objects.policies {
         for scope in &policy.scopes {
             let owner = *owners.entry(scope).or_insert(key);
-            if owner != key {
+            if owner != key && !policy.sets_only_limits() {
                 problems.push(Problem::in_field(
                     Severity::Warning,
                     Reason::SameWorkloads,
                     &FailoverPolicyResource::RESOURCE,
                     key.clone(),
                     FieldPath::of(&["spec"]),
-                    format!("policy {owner} already applies to {scope}"),
+                    format!("policy {owner} already applies to {scope}, so only allowedRegions and excludedClusters of this policy have an effect"),
                 ));
             }
         }

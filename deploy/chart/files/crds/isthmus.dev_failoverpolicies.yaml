@@ -39,7 +39,8 @@ spec:
         openAPIV3Schema:
           description: >-
             A FailoverPolicy controls to which clusters requests of this cluster's clients are routed. It applies to services in its
-            namespace, or to all services if it is in the namespace isthmus-system. The most specific policy applies.
+            namespace, or to all services if it is in the namespace isthmus-system. The most specific policy sets the order. The
+            allowedRegions and excludedClusters of all policies apply.
           type: object
           properties:
             apiVersion:
@@ -50,6 +51,8 @@ spec:
               type: object
             spec:
               type: object
+              # Otherwise the API server would drop a misspelled limit. The agent rejects it.
+              x-kubernetes-preserve-unknown-fields: true
               x-kubernetes-validations:
                 - rule: "(has(self.order) ? 1 : 0) + (has(self.clusters) ? 1 : 0) + (has(self.weights) ? 1 : 0) <= 1"
                   message: "set only one of order, clusters and weights"

@@ -331,7 +331,7 @@ impl File {
             self.had_version = true;
             self.is_fail_closed = false;
         } else if !self.had_version || (self.is_fail_closed && !objects.is_empty()) {
-            objects.retain(|found| found.is_security_policy);
+            objects.retain(|found| found.fails_closed);
             self.valid = objects;
             self.is_fail_closed = true;
         }

@@ -75,6 +75,8 @@ fn second_policy_for_a_service_is_reported() {
     };
     assert_problems(
         &[policy("a"), policy("b")],
-        &["same_workloads b.yaml:4 spec: policy default/a already applies to default/*"],
+        &[
+            "same_workloads b.yaml:4 spec: policy default/a already applies to default/*, so only allowedRegions and excludedClusters of this policy have an effect",
+        ],
     );
 }
