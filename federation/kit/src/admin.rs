@@ -1,11 +1,13 @@
 //! The admin endpoint of a daemon: read-only HTTP without authentication. Probes and metrics are
-//! open to all clients, the other pages only to clients on the same machine or in the same pod.
+//! open to all clients, the other pages only to root and the daemon's own user, on the same machine
+//! or in the same pod.
 //!
 //! `/livez` responds while the process runs. `/readyz` returns 503 with the reasons while the
 //! process is not ready or drains. `/metrics` is in OpenMetrics format. `/config` shows the
 //! effective configuration without secrets. The endpoint stays available during a drain.
 
 mod local_only;
+mod socket_owner;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,6 +21,7 @@ use axum::{Json, Router};
 use prometheus_client::registry::Registry;
 use tokio::net::TcpListener;
 
+pub use self::local_only::AdminConnection;
 use crate::bind::{self, BindError};
 use crate::drain::{DrainObserver, DrainWatcher};
 use crate::readiness::Readiness;
@@ -112,7 +115,7 @@ impl AdminServer {
             .layer(from_fn_with_state(self.local, local_only::check));
         let router = self.public.merge(router);
 
-        let service = router.into_make_service_with_connect_info::<SocketAddr>();
+        let service = router.into_make_service_with_connect_info::<AdminConnection>();
         let served = axum::serve(self.listener, service).with_graceful_shutdown({
             let drain = drain.clone();
             async move { drain.finished().await }

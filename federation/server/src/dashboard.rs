@@ -1,7 +1,8 @@
 //! The dashboard: web pages with the state that this server knows.
 //!
-//! On a loopback address it is open and read-only. On its HTTPS port it is for users who sign in
-//! with a link from `isthmus dashboard`; operators and administrators can also drain clusters.
+//! On a loopback address it is read-only, and open to root and the server's own user. On its HTTPS
+//! port it is for users who sign in with a link from `isthmus dashboard`; operators and
+//! administrators can also drain clusters.
 //!
 //! All viewers share each view, so that their number does not determine the load of the server.
 //!

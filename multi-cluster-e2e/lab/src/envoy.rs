@@ -1,5 +1,7 @@
 //! Runs Envoys that get their configuration from a cluster's agent over xDS.
 
+mod admin;
+
 use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -8,6 +10,7 @@ use agent_xds::bootstrap::{self, Bootstrap, XdsProtocol};
 use agent_xds::{Inbound, NodeMeta};
 use anyhow::{Context, bail};
 use federation_kit::grpc::LocalAddr;
+use serde_json::{Value, json};
 
 use crate::binaries::Binaries;
 use crate::ca::write_secret;
@@ -94,7 +97,14 @@ pub fn start(lab: &Lab, cluster: &LabCluster, spec: EnvoySpec) -> anyhow::Result
         protocol: spec.protocol,
     });
 
-    write_secret(&path, &bootstrap)?;
+    let socket = lab.layout().envoy_socket(spec.admin);
+    let mut bootstrap: Value = serde_json::from_str(&bootstrap)?;
+    *bootstrap
+        .pointer_mut("/admin/address")
+        .context("the bootstrap has no admin address")? = json!({"pipe": {"path": socket}});
+    write_secret(&path, &format!("{bootstrap:#}"))?;
+    lab.spawn(admin::forward(spec.admin, &socket)?);
+
     let options = [
         "--disable-hot-restart",
         "--concurrency",

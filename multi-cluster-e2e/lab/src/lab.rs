@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
 use federation_client::AdminClient;
 use federation_model::ClusterId;
+use tokio::task::JoinSet;
 
 use crate::binaries::Binaries;
 use crate::client::dns::{self, DnsAnswer};
@@ -47,6 +48,7 @@ pub struct Lab {
     wan: Option<Wan>,
     supervisor: Arc<Supervisor>,
     observer: Observer,
+    tasks: Mutex<JoinSet<()>>,
     _blocks: Vec<LoopbackBlock>,
 }
 
@@ -110,6 +112,7 @@ impl Lab {
             wan,
             supervisor,
             observer: Observer::new()?,
+            tasks: Mutex::default(),
             _blocks: blocks,
         })
     }
@@ -117,6 +120,9 @@ impl Lab {
     /// Stops all processes and removes the lab's files, except a directory that is to be kept.
     pub async fn down(&self) -> anyhow::Result<()> {
         self.supervisor.stop_all().await;
+        let mut tasks = std::mem::take(&mut *self.tasks());
+        tasks.shutdown().await;
+
         let saved = if self.layout.keep() == Keep::Yes {
             self.save()
         } else {
@@ -175,6 +181,15 @@ impl Lab {
 
         self.save()?;
         Ok(pid)
+    }
+
+    /// Runs a task until the lab ends.
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.tasks().spawn(task);
+    }
+
+    fn tasks(&self) -> MutexGuard<'_, JoinSet<()>> {
+        self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Stops one process: with SIGTERM, or with SIGKILL if `hard`.

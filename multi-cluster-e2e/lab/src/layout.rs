@@ -1,6 +1,7 @@
 //! The files of one lab, in one directory that only its owner can read.
 
 use std::fs::{self, DirBuilder};
+use std::net::SocketAddr;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
@@ -67,6 +68,11 @@ impl Layout {
     /// The socket of a cluster's agent.
     pub fn agent_socket(&self, cluster: &str) -> PathBuf {
         self.run.join(format!("{cluster}.sock"))
+    }
+
+    /// The admin socket of the Envoy with this admin address.
+    pub fn envoy_socket(&self, address: SocketAddr) -> PathBuf {
+        self.run.join(format!("{address}.sock"))
     }
 
     /// The clusterset's CA: `cert.pem` and `key.pem`.

@@ -135,7 +135,7 @@ def test_pod_security_that_rejects_the_sidecar_is_named() -> None:
 
 def test_dashboard_opens_through_a_forwarded_port(tmp_path: Path) -> None:
     browser, opened, output = tmp_path / "browser", tmp_path / "opened", tmp_path / "output"
-    browser.write_text(f'#!/bin/sh\necho "$1" >{opened}\n')
+    browser.write_text(f'#!/bin/sh\ncat "$1" >{opened}\n')
     browser.chmod(0o755)
     environment, data = ENVIRONMENT | {"BROWSER": str(browser)}, "/dashboard/api/v1/timeline"
 
@@ -144,7 +144,7 @@ def test_dashboard_opens_through_a_forwarded_port(tmp_path: Path) -> None:
 
     with output.open("w") as file, subprocess.Popen(["isthmus", "dashboard", "-o=json"], env=environment, stdout=file) as process:
         try:
-            wait_for(lambda: opened.exists() and opened.read_text().strip() == links()[0]["url"], True)
+            wait_for(lambda: opened.exists() and f'url={links()[0]["url"]}"' in opened.read_text(), True)
             url = links()[0]["url"]
             port = urlsplit(url).port or 0
             assert url.startswith("http://127.0.0.1:")

@@ -4,7 +4,7 @@ const EXAMPLES: &str = "\
 Examples:
   isthmus dashboard
   isthmus dashboard --no-browser --port 8080
-  xdg-open $(isthmus --servers fed-1.example:7400 dashboard)    # a server with its own dashboard address";
+  isthmus --servers fed-1.example:7400 dashboard    # prints the link of a server with its own dashboard address";
 
 /// Arguments of `dashboard`.
 #[derive(Debug, Clone, PartialEq, Eq, clap::Args)]

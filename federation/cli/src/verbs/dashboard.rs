@@ -1,6 +1,7 @@
 //! `dashboard`: prints a link to the dashboard. For a server that `install` or `join` has started,
 //! it also forwards a port.
 
+mod browser;
 mod forward;
 mod proxy;
 
@@ -136,7 +137,7 @@ impl DashboardLink {
                 self.server
             ),
             None => format!(
-                "The link works on the host of server {} only. From another host, run ssh -L 7402:{} HOST and open http://localhost:7402/\n",
+                "The link works on the host of server {} only, for root and the user of the server. From another host, run ssh -L 7402:{} HOST as one of them, and open http://localhost:7402/\n",
                 self.server,
                 self.url
                     .trim_start_matches("http://")
@@ -147,7 +148,7 @@ impl DashboardLink {
 }
 
 impl Report for DashboardLink {
-    /// The URL only, so that `xdg-open $(isthmus dashboard)` works.
+    /// The URL only, so that a script can read it.
     fn to_text(&self) -> String {
         format!("{}\n", self.url)
     }

@@ -1,22 +1,72 @@
-//! Keeps all pages except probes and metrics from other machines and pods. They show the resources
-//! of all namespaces.
+//! Keeps all pages except probes and metrics from other machines, pods and users. They show the
+//! resources of all namespaces.
 //!
-//! `kubectl port-forward` connects from inside the pod, so the RBAC rules of the cluster decide who
-//! reads them.
+//! For `kubectl port-forward`, the container runtime connects from inside the pod, as root. So the
+//! RBAC rules of the cluster decide who reads them.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
 
+use axum::extract::connect_info::Connected;
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::uri::Authority;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use axum::serve::IncomingStream;
+use tokio::net::TcpListener;
+use tokio::sync::OnceCell;
+
+use super::socket_owner;
 
 const PUBLIC_PATHS: [&str; 3] = ["/livez", "/readyz", "/metrics"];
 
+/// A connection to an admin endpoint.
+#[derive(Debug, Clone)]
+pub struct AdminConnection {
+    client: SocketAddr,
+    /// The address that the client has dialed. A listener can have several.
+    server: Option<SocketAddr>,
+    is_of_own_user: Arc<OnceCell<bool>>,
+}
+
+impl Connected<IncomingStream<'_, TcpListener>> for AdminConnection {
+    fn connect_info(stream: IncomingStream<'_, TcpListener>) -> Self {
+        Self {
+            client: *stream.remote_addr(),
+            server: stream.io().local_addr().ok(),
+            is_of_own_user: Arc::default(),
+        }
+    }
+}
+
+impl AdminConnection {
+    /// Whether the client runs on this machine, as root or as the user of this process. False if
+    /// its user cannot be determined.
+    pub async fn is_of_own_user(&self) -> bool {
+        *self.is_of_own_user.get_or_init(|| self.check_user()).await
+    }
+
+    async fn check_user(&self) -> bool {
+        let client = self.client;
+        let Some(server) = self.server else {
+            return false;
+        };
+
+        let checked = tokio::task::spawn_blocking(move || socket_owner::is_trusted(client, server));
+        match checked.await.unwrap_or_else(|error| Err(error.into())) {
+            Ok(is_trusted) => is_trusted,
+            Err(error) => {
+                tracing::warn!(%error, "cannot determine the user of a local client");
+                false
+            }
+        }
+    }
+}
+
 pub(super) async fn check(
     State(listen): State<SocketAddr>,
-    ConnectInfo(client): ConnectInfo<SocketAddr>,
+    ConnectInfo(connection): ConnectInfo<AdminConnection>,
     request: Request,
     next: Next,
 ) -> Response {
@@ -24,7 +74,7 @@ pub(super) async fn check(
         return next.run(request).await;
     }
 
-    if !is_local(client.ip(), listen.ip()) {
+    if !is_local(connection.client.ip(), listen.ip()) {
         let port = listen.port();
         let message = format!(
             "only /livez, /readyz and /metrics are served to other machines and pods. For other pages, use the \
@@ -44,6 +94,12 @@ pub(super) async fn check(
             "use localhost or an IP address as the host name\n",
         )
             .into_response();
+    }
+
+    if !connection.is_of_own_user().await {
+        let message = "only /livez, /readyz and /metrics are served to other users of this machine. For other \
+                       pages, connect as root or as the user of this process\n";
+        return (StatusCode::FORBIDDEN, message).into_response();
     }
 
     next.run(request).await

@@ -24,7 +24,7 @@ const DRAINS_HEADER: HeaderName = HeaderName::from_static("isthmus-drains");
 /// Access rules of a port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Access {
-    /// Loopback address: open to this machine.
+    /// Loopback address: the admin endpoint admits only root and the server's own user.
     Loopback,
     /// HTTPS port: requires a session.
     SignedIn,

@@ -33,6 +33,7 @@ mod nat;
 mod no_reachable_exporter;
 mod offline_root;
 mod openssl;
+mod other_user;
 mod packet_loss_to_servers;
 mod partial_partition;
 mod partial_readiness;

@@ -1,14 +1,12 @@
 //! Keeps a port of this machine forwarded to the dashboard of a server in a cluster.
 
 use std::net::Ipv4Addr;
-use std::process::Stdio;
 use std::time::Duration;
 
 use tokio::net::TcpListener;
-use tokio::process::Command;
 use tokio::sync::watch;
 
-use super::{DashboardLink, Location, locate, proxy};
+use super::{DashboardLink, Location, browser, locate, proxy};
 use crate::arguments::{ConnectionArgs, DashboardArgs, Format};
 use crate::failure::{Failure, Kind};
 use crate::kubectl::ForwardedPort;
@@ -89,9 +87,12 @@ pub(super) async fn run(
     };
 
     let browse = async {
-        if !arguments.no_browser {
-            open_browser(&url).await;
-        }
+        // The browser reads the page later, so it must exist until the command ends.
+        let _page = if arguments.no_browser {
+            None
+        } else {
+            browser::open(&url).await
+        };
         std::future::pending().await
     };
 
@@ -99,33 +100,5 @@ pub(super) async fn run(
         served = axum::serve(listener, routes).into_future() => served.map_err(Failure::from_io),
         failed = reconnect => failed,
         never = browse => never,
-    }
-}
-
-async fn open_browser(url: &str) {
-    let default = if cfg!(target_os = "macos") {
-        "open"
-    } else {
-        "xdg-open"
-    };
-
-    let program = std::env::var("BROWSER")
-        .ok()
-        .filter(|it| !it.is_empty())
-        .unwrap_or_else(|| default.to_owned());
-    let mut browser = Command::new(&program);
-
-    // In its own process group, a new browser does not end with Ctrl-C.
-    browser
-        .arg(url)
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .process_group(0);
-
-    if !browser.status().await.is_ok_and(|status| status.success()) {
-        note(format_args!(
-            "{program} did not open a browser. Open the link yourself."
-        ));
     }
 }
