@@ -142,8 +142,8 @@ impl LocalExport {
     }
 }
 
-/// The part of an export in manual failover. An export without the annotation has one too, if
-/// another export of its service is annotated.
+/// The part of an export in manual failover. An export without the annotation is a standby only
+/// after a promotion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ExportRole {
     /// The service fails over automatically.

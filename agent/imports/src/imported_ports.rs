@@ -98,7 +98,7 @@ impl RankedPort<'_> {
             by_gateway: self.priorities(Client::Gateway),
             is_direct: service.access.local_path == LocalPath::Direct,
             local_rank: self.local_rank(),
-            is_manual: service.exports.iter().any(|it| it.active.is_some()),
+            is_manual: ranking.is_manual,
             is_active: service
                 .own
                 .is_some_and(|own| own.role == ExportRole::Active),

@@ -56,6 +56,20 @@ impl Claims {
         }
     }
 
+    /// The promotions that release 0.5 has stored bind the exports without the annotation too, so
+    /// they get the checksum that says so.
+    pub(crate) fn add_checksums(&mut self) {
+        for (service, known) in &self.known.clone() {
+            if let Some(active) = known.claim.active.with_checksum() {
+                let converted = KnownClaim {
+                    claim: Claim::unconfirmed(active),
+                    unused_since: known.unused_since,
+                };
+                self.known.insert(service.clone(), converted);
+            }
+        }
+    }
+
     pub(crate) fn update(&mut self, sources: &Sources<'_>, now: UnixMillis) {
         let in_view = self.in_view.update(&sources.view.exports, |id, exporters| {
             exporters
@@ -83,7 +97,7 @@ impl Claims {
                 Some(since) => now.since(since) < KEPT_MILLIS && before.len() <= MAX_CLAIMS,
             };
             if is_kept {
-                let claim = sources.latest(service, known.map(|it| &it.claim));
+                let claim = sources.latest(service, known.map(|it| &it.claim), now);
                 self.known.set(
                     service,
                     Some(KnownClaim {
@@ -108,8 +122,10 @@ impl Claims {
             let active = &claim.active;
             own.role = if active.cluster == *cluster {
                 ExportRole::Active
-            } else {
+            } else if active.binds(&own.export) {
                 ExportRole::Standby
+            } else {
+                ExportRole::Automatic
             };
 
             if let Some(annotated) = &own.export.active
@@ -176,14 +192,14 @@ impl Sources<'_> {
         self.view.exports.contains_key(service) || self.local.exports.contains_key(service)
     }
 
-    fn latest(&self, service: &ServiceId, known: Option<&Claim>) -> Claim {
+    fn latest(&self, service: &ServiceId, known: Option<&Claim>, now: UnixMillis) -> Claim {
         // An annotation without a term claims nothing.
         let annotated = self
             .local
             .exports
             .get(service)
             .and_then(|own| own.export.active.as_ref());
-        let promoted = annotated.filter(|it| it.term > 0);
+        let promoted = annotated.filter(|it| it.term > 0 && !it.is_premature(now));
         let exported = self
             .view
             .exports_of(service)
@@ -200,7 +216,7 @@ impl Sources<'_> {
         if let Some(stored) = self.catalog.active_cluster(service)
             && best
                 .as_ref()
-                .is_none_or(|best| stored.term >= best.active.term)
+                .is_none_or(|best| stored.rank() >= best.active.rank())
         {
             return Claim {
                 active: stored.clone(),
@@ -229,3 +245,6 @@ impl Sources<'_> {
             .filter_map(|(_, answer)| answer.record.claims.get(&ServiceHash::of(service)))
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -46,16 +46,16 @@ impl KnownDecisions {
             return BTreeSet::new();
         };
 
-        self.missed = self.missed.later_than(&own.decisions);
+        let mut latest = own.decisions.hidden();
+        self.missed = self.missed.hidden().later_than(&latest);
         for state in answers.values().filter_map(|it| it.operator_state.as_ref()) {
             // Servers that started empty have the same CA, but another catalog.
             if state.lineage.founded == own.lineage.founded && state.decisions != own.decisions {
                 self.missed
-                    .merge(&state.decisions.missed_by(&own.decisions));
+                    .merge(&state.decisions.hidden().missed_by(&latest));
             }
         }
 
-        let mut latest = Decisions::clone(&own.decisions);
         latest.merge(&self.missed);
         latest.revoked_agents(&self.clusterset)
     }

@@ -72,6 +72,8 @@ pub struct Learned {
     peers: SavedPeers,
     decisions: Decisions,
     claims: KnownClaims,
+    /// False in what release 0.5 has stored, whose promotions have no checksum.
+    has_checksums: bool,
 }
 
 impl EffectiveView {
@@ -93,6 +95,11 @@ impl EffectiveView {
             last.upsert(Item::Export(Arc::clone(export)));
         }
 
+        let mut claims = Claims::restore(learned.claims);
+        if !learned.has_checksums {
+            claims.add_checksums();
+        }
+
         Self {
             admission: Admission {
                 viewer: cluster,
@@ -101,7 +108,7 @@ impl EffectiveView {
             is_disconnected: learned.is_disconnected,
             peers,
             decisions: KnownDecisions::new(clusterset, learned.decisions),
-            claims: Claims::restore(learned.claims),
+            claims,
             provisional_vips: BTreeSet::new(),
             catalog: Arc::clone(catalog),
             answers: BTreeMap::new(),
@@ -239,6 +246,7 @@ impl EffectiveView {
             peers: self.peers.save(&self.catalog, &self.with_peers),
             decisions: self.decisions.missed.clone(),
             claims: self.claims.known.clone(),
+            has_checksums: true,
         }
     }
 

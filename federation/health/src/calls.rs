@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use federation_model::ActiveCluster;
 use federation_model::capacity::NO_LOADS;
 use federation_model::cluster::Cluster;
 use federation_model::drain::Traffic;
@@ -320,12 +319,12 @@ impl CallerView<'_> {
         let mut usable = 0_usize;
 
         let mut exports = Vec::from_iter(exports);
-        if let Some(active) = ActiveCluster::among(exports.iter().copied()) {
-            exports.retain(|export| export.cluster == active.cluster);
+        if let Some(manual) = self.caller().manual_failover(service, &exports) {
+            exports.retain(|export| manual.allows(&export.cluster));
             if exports.is_empty() {
                 unusable.push(Obstacle {
                     cause: Cause::ActiveNotExported,
-                    cluster: &active.cluster,
+                    cluster: manual.active,
                     since: None,
                 });
             }
@@ -411,6 +410,16 @@ impl CallerView<'_> {
             |obstacle: &Obstacle<'_>| !matches!(obstacle.cause, Cause::Drained | Cause::NotAllowed);
         weak.extend(unusable.into_iter().filter(unintended));
         Some(CallHealth::from_obstacles(HealthState::Degraded, &weak))
+    }
+
+    fn caller(&self) -> Caller<'_> {
+        Caller {
+            cluster: self.cluster,
+            clusters: self.clusters,
+            inputs: &self.own.inputs,
+            loads: &NO_LOADS,
+            now: self.now,
+        }
     }
 
     /// The exporters whose east-west gateways deny the connections of this cluster.
@@ -536,15 +545,8 @@ impl CallerView<'_> {
             return failing();
         }
 
-        let inputs = &self.own.inputs;
-        let caller = Caller {
-            cluster: self.cluster,
-            clusters: self.clusters,
-            inputs,
-            loads: &NO_LOADS,
-            now: self.now,
-        };
-        if !inputs.policies.is_empty() && !caller.policy_allows(service, &export.cluster) {
+        let has_policies = !self.own.inputs.policies.is_empty();
+        if has_policies && !self.caller().policy_allows(service, &export.cluster) {
             return obstacle(Cause::NotAllowed, None);
         }
 
@@ -560,7 +562,8 @@ impl CallerView<'_> {
             return obstacle(cause, None);
         }
 
-        match inputs.links.get(&export.cluster).map(|link| link.recovery) {
+        let link = self.own.inputs.links.get(&export.cluster);
+        match link.map(|link| link.recovery) {
             Some(Recovery::Down { since }) => {
                 obstacle(self.unreachable_cause(&export.cluster), Some(since))
             }

@@ -165,7 +165,7 @@ pub enum Problem {
         server: u64,
         cause: String,
     },
-    /// A command has changed what the declaration says about a cluster.
+    /// A command has changed what the declaration says about a cluster, or a member has no entry.
     DeclarationDiffers { cluster: String, cause: String },
     /// The exports of some services differ between clusters.
     ConflictingExports {

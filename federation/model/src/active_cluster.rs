@@ -1,13 +1,15 @@
 //! Manual failover: one cluster receives all traffic of a service, until an operator promotes
 //! another cluster.
 
+mod term;
+
 use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
 
 use crate::endpoint_list::stable_hash;
 use crate::export::Export;
-use crate::ids::{ClusterId, ServiceId, UnixMillis};
+use crate::ids::{ClusterId, ServiceId};
 
 /// Maximum number of claims in a registration or in the record of a cluster.
 pub const MAX_CLAIMS: usize = 4_096;
@@ -16,20 +18,22 @@ pub const MAX_CLAIMS: usize = 4_096;
 /// latest claim, so that it outlives the exports.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ActiveCluster {
-    /// Each promotion has a higher term. Zero before the first promotion.
+    /// Zero before the first promotion. [`Self::rank`] orders the terms.
     pub term: u64,
     pub cluster: ClusterId,
 }
 
 impl ActiveCluster {
-    /// The claim with the highest term; among equal terms, the claim of the oldest export. `None`
-    /// if the service fails over automatically.
+    /// The claim with the highest rank; among equal ranks, the claim of the oldest export. `None`
+    /// if no export fails over manually.
     pub fn among<'a>(exports: impl IntoIterator<Item = &'a Export>) -> Option<&'a Self> {
         let claims = exports
             .into_iter()
             .filter_map(|export| Some((export.active.as_ref()?, export)));
         claims
-            .min_by_key(|(claim, export)| (Reverse(claim.term), export.first_seen, &export.cluster))
+            .min_by_key(|(claim, export)| {
+                (Reverse(claim.rank()), export.first_seen, &export.cluster)
+            })
             .map(|(claim, _)| claim)
     }
 
@@ -45,11 +49,10 @@ impl ActiveCluster {
         })
     }
 
-    /// The term of a promotion at the clusterset's time `now`. The time lets it win against an
-    /// earlier promotion that is not among the `known` claims.
-    pub fn next_term<'a>(known: impl IntoIterator<Item = &'a Self>, now: UnixMillis) -> u64 {
-        let above_known = known.into_iter().map(|claim| claim.term.saturating_add(1));
-        above_known.fold(now.0, u64::max)
+    /// Whether the claim decides for the cluster of `export`. The annotation of one export must not
+    /// move the clients of another exporter.
+    pub fn binds(&self, export: &Export) -> bool {
+        export.active.is_some() || self.is_promotion()
     }
 }
 
@@ -72,7 +75,7 @@ impl Claim {
     /// The highest value wins. The order is total, so that all agents choose the same claim.
     pub fn precedence(&self) -> impl Ord + '_ {
         (
-            self.active.term,
+            self.active.rank(),
             self.is_confirmed,
             Reverse(&self.active.cluster),
         )

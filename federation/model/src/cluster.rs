@@ -107,7 +107,9 @@ impl Cluster {
     pub fn traffic_in(&self, scope: &DrainScope) -> Traffic {
         match scope {
             DrainScope::Cluster => self.traffic,
-            part => self.partial_traffic.get(part).copied().unwrap_or_default(),
+            part => drains::find(&self.partial_traffic, part)
+                .copied()
+                .unwrap_or_default(),
         }
     }
 

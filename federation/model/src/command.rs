@@ -392,7 +392,7 @@ pub enum Command {
 
 /// The newest set of commands that this release can apply. Servers propose a command only when all
 /// members know it, because the others could not read the log entry.
-pub const COMMAND_SET: u32 = 12;
+pub const COMMAND_SET: u32 = 13;
 
 /// The first set whose servers store endpoint lists. Earlier ones would drop them, and have another
 /// catalog.
@@ -431,6 +431,10 @@ pub const CLAIMS_COMMAND_SET: u32 = 11;
 
 /// The first set whose servers store declarations.
 pub const DECLARATIONS_COMMAND_SET: u32 = 12;
+
+/// The first set whose servers compare claims by rank, treat a deleted entry of a declaration as
+/// empty, and give hidden drains their names back.
+pub const LIMITS_COMMAND_SET: u32 = 13;
 
 impl Command {
     /// The cluster whose agent sends this command; `None` if an operator, a joining cluster or a

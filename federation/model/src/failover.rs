@@ -2,12 +2,13 @@
 //! them. Used by the agent's plan, `isthmus explain`, `isthmus failover simulate`, the check of a
 //! drain and the answers for global hosts.
 //!
-//! Reading order: `candidate` (tiers) → `share` → `spill` (capacities) → [`routing`] (all client
-//! clusters) → [`scenario`] → `guard` → `hosts`.
+//! Reading order: `manual` → `candidate` (tiers) → `share` → `spill` (capacities) → [`routing`]
+//! (all client clusters) → [`scenario`] → `guard` → `hosts`.
 
 mod candidate;
 mod guard;
 mod hosts;
+mod manual;
 mod reason;
 pub mod routing;
 pub mod scenario;
@@ -19,12 +20,12 @@ use std::num::NonZeroU16;
 use self::candidate::{Candidate, Evaluator, assign_tiers, use_last_resort};
 pub use self::guard::Stranded;
 pub use self::hosts::{HostEvidence, HostState, HostTarget, global_hosts};
+pub use self::manual::ManualFailover;
 pub use self::reason::RankReason;
 pub use self::routing::Routing;
 pub use self::share::TOTAL_SHARE;
 use self::share::{Offer, Rules, shares};
 use self::spill::Limit;
-use crate::active_cluster::ActiveCluster;
 use crate::capacity::{ClientLoads, Utilization};
 use crate::cluster::Cluster;
 use crate::connectivity::Path;
@@ -59,6 +60,8 @@ pub struct Ranking {
     pub exporters: Vec<RankedExporter>,
     /// The scope of the policy used; absent if the default policy was used.
     pub policy: Option<Scope>,
+    /// Whether the clients follow the claim of a manual failover.
+    pub is_manual: bool,
     /// When the next ramp-up step changes this ranking.
     pub next_change_at: Option<UnixMillis>,
 }
@@ -98,6 +101,7 @@ struct Evaluation<'e> {
     rules: Rules,
     scope: Option<Scope>,
     panic_mode: bool,
+    is_manual: bool,
 }
 
 impl Ranking {
@@ -143,6 +147,7 @@ impl Caller<'_> {
             rules,
             scope,
             panic_mode,
+            is_manual,
         } = self.evaluate(service, exports, port);
         let next_change_at = candidates
             .iter()
@@ -174,6 +179,7 @@ impl Caller<'_> {
         Ranking {
             exporters,
             policy: scope,
+            is_manual,
             next_change_at,
         }
     }
@@ -189,10 +195,7 @@ impl Caller<'_> {
         let load = self.loads.get(service)?;
 
         // Shares that follow the load would move the clients of a service with session affinity.
-        if candidates
-            .iter()
-            .any(|(_, candidate)| candidate.export.session_affinity.is_client_ip())
-        {
+        if is_sticky(candidates.iter().map(|(_, candidate)| candidate.export)) {
             return None;
         }
 
@@ -227,8 +230,9 @@ impl Caller<'_> {
     ) -> Evaluation<'e> {
         let (scope, policy) = self.inputs.policy(service).unzip();
         let exports = Vec::from_iter(exports);
-        let active = ActiveCluster::among(exports.iter().copied()).map(|active| &active.cluster);
-        let evaluator = Evaluator::new(self, policy).with_active(active);
+        let manual = self.manual_failover(service, &exports);
+        let is_manual = manual.as_ref().is_some_and(|it| it.follows_claim);
+        let evaluator = Evaluator::new(self, policy).with_manual_failover(manual);
 
         let mut candidates: Vec<_> = exports
             .iter()
@@ -267,6 +271,7 @@ impl Caller<'_> {
             rules: Rules::of(evaluator.policy()),
             scope,
             panic_mode,
+            is_manual,
         }
     }
 
@@ -285,6 +290,15 @@ impl Caller<'_> {
         let region = cluster.and_then(|cluster| cluster.region.as_ref());
         exporter == self.cluster || policy.is_none_or(|policy| policy.allows(exporter, region))
     }
+}
+
+/// Whether the import has session affinity. The oldest export decides, so that another export cannot
+/// turn the spill-over of all exporters off.
+pub fn is_sticky<'e>(exports: impl IntoIterator<Item = &'e Export>) -> bool {
+    exports
+        .into_iter()
+        .min_by_key(|export| (export.first_seen, &export.cluster))
+        .is_some_and(|oldest| oldest.session_affinity.is_client_ip())
 }
 
 fn import_port(import: &Import, port: NonZeroU16) -> Option<&ImportPort> {

@@ -15,7 +15,7 @@ use crate::declaration::DeclaredState;
 use crate::drain::{Drain, DrainScope};
 use crate::global_host::{GlobalHost, HostGrant};
 use crate::history::Lineage;
-use crate::ids::{ClusterId, Incarnation, UnixMillis};
+use crate::ids::{ClusterId, Incarnation, ServiceId, UnixMillis};
 use crate::owner::Owner;
 use crate::relationship::Relationship;
 use crate::revocation::Revoked;
@@ -227,6 +227,37 @@ impl Decisions {
             }
         }
         missed
+    }
+
+    /// The same decisions with all drains [hidden](DrainScope::hidden). Two copies can differ in
+    /// what they hide, so only this form can be compared.
+    #[must_use]
+    pub fn hidden(&self) -> Self {
+        self.with_scopes(DrainScope::hidden)
+    }
+
+    /// Replaces the scope of each drain. If two drains then have one subject, the later one stays.
+    pub(crate) fn with_scopes(&self, replace: impl Fn(&DrainScope) -> DrainScope) -> Self {
+        let mut replaced = Self::default();
+        for mut dated in self.iter().cloned() {
+            if let Decision::Drain { scope, .. } = &mut dated.decision {
+                *scope = replace(scope);
+            }
+
+            let subject = dated.decision.subject();
+            if replaced.get(&subject).is_none_or(|it| it.at < dated.at) {
+                replaced.0.insert(subject, dated);
+            }
+        }
+        replaced
+    }
+
+    /// The services that drains name, also drains that have ended.
+    pub(crate) fn drained_services(&self) -> impl Iterator<Item = &ServiceId> {
+        self.0.keys().filter_map(|subject| match subject {
+            Subject::Drain(_, scope) if !scope.is_hidden() => scope.service(),
+            _ => None,
+        })
     }
 
     /// Takes the later decisions of `other`.

@@ -16,6 +16,7 @@ mod declared_drift;
 mod drains;
 mod exports;
 mod gateway_drains;
+mod hidden_drains;
 mod host_grants;
 mod incarnations;
 pub mod invariants;

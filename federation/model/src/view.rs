@@ -86,7 +86,7 @@ impl FederationView {
         exporters.flat_map(|all| all.values().map(AsRef::as_ref))
     }
 
-    /// `None` if the service fails over automatically.
+    /// `None` if all exports of the service fail over automatically.
     pub fn active_cluster(&self, service: &ServiceId) -> Option<&ActiveCluster> {
         ActiveCluster::among(self.exports_of(service))
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::ensure;
 
 use crate::workload::{Pod, PodState, Workload};
-use crate::world::{CLUSTERS, DrainKind, Name, World};
+use crate::world::{CLUSTERS, DrainKind, Name, TEST_CLUSTER, World};
 
 /// How long a pod may start before it counts as failed.
 const STARTUP_SECONDS: u64 = 120;
@@ -188,6 +188,7 @@ fn usable_workload(world: &World, client: Name, cluster: Name, service: Name) ->
     if !world.is_trusted(cluster)
         || world.denied == Some(cluster)
         || is_passive(world, cluster, service)
+        || !fits_mode_of_client(world, client, cluster, service)
     {
         return None;
     }
@@ -196,12 +197,25 @@ fn usable_workload(world: &World, client: Name, cluster: Name, service: Name) ->
     workload.filter(|it| cluster == client || it.scope.is_none_or(|scope| scope == client))
 }
 
+/// The clients of an exporter with the annotation follow the active cluster. The clients of an
+/// exporter without it use no export that has it.
+fn fits_mode_of_client(world: &World, client: Name, cluster: Name, service: Name) -> bool {
+    if !world.workloads.contains_key(&(client, service)) || world.denied == Some(client) {
+        return true;
+    }
+
+    if world.is_annotated(client, service) {
+        cluster == *world.active.get(service).unwrap_or(&TEST_CLUSTER)
+    } else {
+        !world.is_annotated(cluster, service)
+    }
+}
+
 fn is_passive(world: &World, cluster: Name, service: Name) -> bool {
-    world.has_drain(cluster, service, DrainKind::Fence)
-        || world
-            .active
-            .get(service)
-            .is_some_and(|active| *active != cluster)
+    let active = world.active.get(service);
+    let is_standby =
+        world.is_annotated(cluster, service) && active.is_some_and(|active| *active != cluster);
+    is_standby || world.has_drain(cluster, service, DrainKind::Fence)
 }
 
 fn has_failed(pod: &Pod, world: &World) -> bool {

@@ -68,7 +68,7 @@ impl Servers {
             let vips = agent.catalog.vips.iter();
             let merge = Command::MergeSavedState {
                 cluster: cluster.clone(),
-                decisions: saved.decisions.later_than(self.state.decisions()),
+                decisions: self.state.unknown_decisions(&saved.decisions),
                 vips: vips.map(|(id, vip)| (id.clone(), *vip)).collect(),
             };
             self.commit(vec![merge], now);

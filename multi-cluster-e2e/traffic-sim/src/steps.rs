@@ -5,7 +5,9 @@ use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
 
 use crate::workload::PodState::{self, Crashed, Ready, Starting, Terminating};
-use crate::world::{CLUSTERS, DATABASES, DrainKind, Fault, Name, SERVERS, SERVICES, World};
+use crate::world::{
+    CLUSTERS, DATABASES, DrainKind, Fault, Name, SERVERS, SERVICES, TEST_CLUSTER, World,
+};
 
 /// The first field is a cluster, and the second a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,6 +38,8 @@ pub(crate) enum Edit {
     Scope(Option<Name>),
     /// Sets `failover: Manual` without a term, as a sync from Git does.
     Annotate,
+    /// Sets `failover: Manual` with a term that a user has chosen.
+    WriteTerm(u64),
     AddPod,
     ChangePod {
         from: PodState,
@@ -93,7 +97,11 @@ fn draw(world: &World, focus: Focus, random: &mut StdRng) -> Option<Step> {
     }
 
     Some(match random.random_range(0..100) {
-        0..25 => Step::Edit(cluster, service, draw_edit(random)?),
+        0..22 => Step::Edit(cluster, service, draw_edit(random)?),
+        22..25 => {
+            let term = [1, world.time().0, u64::MAX].into_iter().choose(random)?;
+            Step::Edit(TEST_CLUSTER, service, Edit::WriteTerm(term))
+        }
         25..33 => Step::Edit(cluster, service, Edit::Scope(Some(other))),
         33..44 => Step::Export(cluster, service),
         44..52 => Step::Unexport(cluster, service),
@@ -153,6 +161,7 @@ fn is_possible(step: Step, world: &World) -> bool {
                 .get(&(cluster, service))
                 .is_some_and(|workload| match edit {
                     Edit::Annotate => DATABASES.contains(&service),
+                    Edit::WriteTerm(_) => !DATABASES.contains(&service),
                     Edit::ChangePod { from, .. } => workload.count(from) > 0,
                     Edit::RemoveStoppedPods => workload.count(Terminating) > 0,
                     Edit::Scope(_) | Edit::AddPod | Edit::StopAllPods => true,

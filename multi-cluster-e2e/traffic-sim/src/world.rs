@@ -15,6 +15,8 @@ pub(crate) const SERVERS: Name = "servers";
 pub(crate) const SERVICES: [Name; 4] = ["db", "ledger", "shop", "web"];
 /// The services that fail over manually.
 pub(crate) const DATABASES: [Name; 2] = ["db", "ledger"];
+/// The cluster whose users also annotate their exports of the other services.
+pub(crate) const TEST_CLUSTER: Name = "south";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DrainKind {
@@ -101,6 +103,12 @@ impl World {
             .all(|fault| matches!(fault, Fault::ServersDown | Fault::Cut(_, SERVERS)));
 
         affects_only_servers && self.now >= self.disturbed_at + 30
+    }
+
+    /// Whether the cluster has an export with `failover: Manual`.
+    pub(crate) fn is_annotated(&self, cluster: Name, service: Name) -> bool {
+        let workload = self.workloads.get(&(cluster, service));
+        workload.is_some_and(|it| it.term.is_some())
     }
 
     pub(crate) fn has_drain(&self, cluster: Name, service: Name, kind: DrainKind) -> bool {

@@ -36,8 +36,8 @@ const ENDPOINT_LABELS: &str = "isthmus.dev/endpoint-labels";
 /// The load that one ready endpoint can take, such as `100rps`. Above 85 % of it, traffic spills
 /// over to other clusters.
 pub(crate) const CAPACITY: &str = "isthmus.dev/capacity";
-/// `Manual`: one cluster receives all traffic, until `isthmus promote` selects another. Default:
-/// `Automatic`.
+/// `Manual`: keeps the cluster out of automatic failover. If all exports have it, one cluster
+/// receives all traffic, until `isthmus promote` selects another. Default: `Automatic`.
 const FAILOVER: &str = "isthmus.dev/failover";
 /// With `Manual`, the exporter with the highest term is active. `isthmus promote` sets it.
 const TERM: &str = "isthmus.dev/term";

@@ -78,7 +78,8 @@ fn describe(conflict: Conflict, import: &Import) -> (&'static str, String) {
         }
         Conflict::FailoverConflict => (
             "failover",
-            "\"Manual\"; set isthmus.dev/failover on all exports".to_owned(),
+            "the mode of each export until a promotion; set isthmus.dev/failover on all exports"
+                .to_owned(),
         ),
         Conflict::IPFamilyConflict => (
             "IP families",

@@ -49,12 +49,11 @@ pub(super) async fn run(
     }
 
     // Also for the active cluster, because another exporter can have a term that is unknown here.
-    let mut claim = ActiveCluster {
-        term: ActiveCluster::next_term(witnesses.claims(service), witnesses.now()),
-        cluster: cluster.clone(),
-    };
-    let is_undisputed =
-        silent.is_empty() && witnesses.claims(service).all(|it| it.cluster == *cluster);
+    let mut claim = ActiveCluster::promotion(cluster, witnesses.claims(service), witnesses.now());
+    let mut exports = witnesses.catalog.view.exports_of(service);
+    let is_undisputed = silent.is_empty()
+        && witnesses.claims(service).all(|it| it.cluster == *cluster)
+        && exports.all(|export| previous.binds(export));
 
     let found = witnesses.agent(cluster).and_then(|it| it.access().cloned());
     match access(connection, arguments, found).await? {
@@ -155,7 +154,7 @@ fn check(witnesses: &Witnesses, arguments: &PromoteArgs) -> Result<ActiveCluster
             )
             .hint("list services: isthmus services")
         })?;
-    let latest = witnesses.claims(service).max_by_key(|claim| claim.term);
+    let latest = witnesses.claims(service).max_by_key(|claim| claim.rank());
     let (Some(_), Some(previous)) = (&export.active, latest) else {
         let next = "set the annotation isthmus.dev/failover: Manual on all its ServiceExports";
         return Err(problem(

@@ -48,17 +48,61 @@ impl Cluster {
         drains
     }
 
+    /// Replaces the drains of the scopes in `replacements`, whether they are hidden or not. Of two
+    /// replacements for one scope, the last applies.
+    pub fn replace_drains(
+        &mut self,
+        replacements: impl IntoIterator<Item = (DrainScope, Drain)>,
+        now: UnixMillis,
+    ) {
+        let mut drains = self.scheduled_drains();
+        for (scope, drain) in replacements {
+            let named = scope.revealed(drains.keys().filter_map(DrainScope::service));
+            drains.remove(&scope.hidden());
+            drains.insert(named, drain);
+        }
+        self.follow_drains(drains, now);
+    }
+
+    /// Hides the names of the drained services for which `is_secret` holds.
+    pub fn hide_drains(&mut self, is_secret: impl Fn(&ServiceId) -> bool) {
+        let scopes = self.partial_traffic.keys();
+        let secret = scopes.filter(|scope| scope.service().is_some_and(&is_secret));
+
+        for scope in Vec::from_iter(secret.cloned()) {
+            if let Some(traffic) = self.partial_traffic.remove(&scope) {
+                self.partial_traffic.insert(scope.hidden(), traffic);
+            }
+            if let Some(drain) = self.drains.remove(&scope) {
+                self.drains.insert(scope.hidden(), drain);
+            }
+            if self.closing.remove(&scope) {
+                self.closing.insert(scope.hidden());
+            }
+        }
+    }
+
     /// Whether a drain keeps all traffic from its export of `service`, even if no other exporter
     /// remains.
     pub fn is_fenced(&self, service: &ServiceId) -> bool {
         [DrainScope::Cluster, DrainScope::Service(service.clone())]
             .iter()
             .any(|scope| {
-                let is_last_resort = self
-                    .drains
-                    .get(scope)
-                    .is_some_and(|it| it.options.is_last_resort);
+                let is_last_resort =
+                    find(&self.drains, scope).is_some_and(|it| it.options.is_last_resort);
                 self.traffic_in(scope) == Traffic::NONE && !is_last_resort
             })
+    }
+}
+
+/// The entry of `scope`. An export can reach an agent without the servers, and its drain is then
+/// still hidden.
+pub(super) fn find<'a, T>(
+    by_scope: &'a BTreeMap<DrainScope, T>,
+    scope: &DrainScope,
+) -> Option<&'a T> {
+    match by_scope.get(scope) {
+        None if by_scope.keys().any(DrainScope::is_hidden) => by_scope.get(&scope.hidden()),
+        found => found,
     }
 }

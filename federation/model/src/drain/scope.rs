@@ -5,8 +5,12 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::active_cluster::ServiceHash;
 use crate::export::Export;
 use crate::ids::{ClusterId, InvalidId, InvalidServiceId, ServiceId, Zone};
+
+/// The namespace of the services in [hidden](DrainScope::hidden) scopes.
+const HIDDEN_NAMESPACE: &str = "isthmus-hidden";
 
 /// What a drain covers. Written as `*`, `shop/catalog` or `zone=eu-west-1a`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -34,6 +38,43 @@ pub enum InvalidDrainScope {
 }
 
 impl DrainScope {
+    /// The same scope with a hash instead of the name of its service, for the clusters that may not
+    /// know the name. It has the form of a service, so that release 0.5 can decode it.
+    #[must_use]
+    pub fn hidden(&self) -> Self {
+        match self {
+            Self::Service(service) if !self.is_hidden() => {
+                let name = format!("{HIDDEN_NAMESPACE}/h{:016x}", ServiceHash::of(service).0);
+                Self::Service(name.parse().expect("both parts are DNS labels"))
+            }
+            other => other.clone(),
+        }
+    }
+
+    pub fn service(&self) -> Option<&ServiceId> {
+        match self {
+            Self::Service(service) => Some(service),
+            Self::Cluster | Self::Zone(_) => None,
+        }
+    }
+
+    pub fn is_hidden(&self) -> bool {
+        matches!(self, Self::Service(service) if service.namespace.as_str() == HIDDEN_NAMESPACE)
+    }
+
+    /// The scope with the name of its service, if it hides one of the `services`.
+    #[must_use]
+    pub fn revealed<'a>(&self, services: impl IntoIterator<Item = &'a ServiceId>) -> Self {
+        if !self.is_hidden() {
+            return self.clone();
+        }
+
+        let mut named = services.into_iter().cloned().map(Self::Service);
+        named
+            .find(|scope| scope.hidden() == *self)
+            .unwrap_or_else(|| self.clone())
+    }
+
     /// Whether it covers any endpoint of an export of the drained cluster.
     pub fn affects(&self, export: &Export) -> bool {
         match self {

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use super::share::Offer;
-use super::{Caller, RankReason};
+use super::{Caller, ManualFailover, RankReason};
 use crate::capacity::Rate;
 use crate::cluster::{Cluster, Lease};
 use crate::connectivity::Path;
@@ -24,8 +24,7 @@ pub(super) struct Evaluator<'a> {
     caller: &'a Caller<'a>,
     region: Option<&'a Region>,
     policy: Cow<'a, FailoverPolicy>,
-    /// Set if the service fails over manually.
-    active: Option<&'a ClusterId>,
+    manual: Option<ManualFailover<'a>>,
 }
 
 /// An evaluated exporter.
@@ -59,13 +58,36 @@ impl<'a> Evaluator<'a> {
             caller,
             region,
             policy,
-            active: None,
+            manual: None,
         }
     }
 
-    /// Makes all exporters except `active` standbys.
-    pub(super) fn with_active(self, active: Option<&'a ClusterId>) -> Self {
-        Self { active, ..self }
+    pub(super) fn with_manual_failover(self, manual: Option<ManualFailover<'a>>) -> Self {
+        Self { manual, ..self }
+    }
+
+    /// The clusters that would form the first tier if all `exports` were healthy and not drained.
+    pub(super) fn preferred<'e>(
+        &self,
+        exports: impl Iterator<Item = &'e Export>,
+    ) -> Vec<&'e ClusterId> {
+        let mut candidates = Vec::new();
+        for export in exports {
+            let cluster = self.caller.clusters.get(&export.cluster);
+            let region = cluster.and_then(|cluster| cluster.region.as_ref());
+            if self.policy.allows(&export.cluster, region) {
+                candidates.push(Candidate {
+                    reason: self.preference(export, cluster),
+                    ..self.evaluate(export)
+                });
+            }
+        }
+
+        let tiers = assign_tiers(candidates).into_iter();
+        tiers
+            .filter(|(tier, _)| *tier == 0)
+            .map(|(_, candidate)| &candidate.export.cluster)
+            .collect()
     }
 
     pub(super) fn policy(&self) -> &FailoverPolicy {
@@ -106,7 +128,7 @@ impl<'a> Evaluator<'a> {
 
         let has_no_endpoints = matches!(
             reason,
-            RankReason::NotReady { .. } | RankReason::Standby { .. }
+            RankReason::NotReady { .. } | RankReason::Standby { .. } | RankReason::Manual
         );
         if traffic == Traffic::NONE && !has_no_endpoints {
             let is_fenced = cluster.is_some_and(|cluster| cluster.is_fenced(&export.service));
@@ -189,12 +211,8 @@ impl<'a> Evaluator<'a> {
         let id = &export.cluster;
         let ready = export.ready();
 
-        if let Some(active) = self.active
-            && active != id
-        {
-            return RankReason::Standby {
-                active: active.clone(),
-            };
+        if let Some(reason) = self.manual.as_ref().and_then(|it| it.exclusion(id)) {
+            return reason;
         }
         if ready == 0 {
             return RankReason::NotReady {
@@ -246,6 +264,15 @@ impl<'a> Evaluator<'a> {
         if link.is_some_and(|link| link.is_lossy) {
             return RankReason::Lossy { ready };
         }
+
+        self.preference(export, cluster)
+    }
+
+    /// The reason for the tier of a healthy exporter.
+    fn preference(&self, export: &Export, cluster: Option<&Cluster>) -> RankReason {
+        let id = &export.cluster;
+        let ready = export.ready();
+        let local = id == self.caller.cluster;
 
         match self.policy.order.weight(id) {
             Some(weight @ 1..) => return RankReason::Weighted { weight, ready },

@@ -92,6 +92,9 @@ pub enum RankReason {
     Drained,
     /// The service fails over manually, and another cluster is active. It gets no traffic.
     Standby { active: ClusterId },
+    /// Its export fails over manually, and the clients belong to exports that do not. It gets no
+    /// traffic.
+    Manual,
     /// The policy does not allow its region. It gets no traffic.
     NotAllowed {
         /// Its region, if set.
@@ -123,6 +126,7 @@ impl RankReason {
             Self::NotReady { .. }
             | Self::Drained
             | Self::Standby { .. }
+            | Self::Manual
             | Self::NotAllowed { .. }
             | Self::Excluded
             | Self::UnknownCluster => None,
@@ -166,7 +170,7 @@ impl RankReason {
             Self::NoPath { .. } => (12, 0),
             Self::NotReady { .. } => (13, 0),
             Self::Drained => (14, 0),
-            Self::Standby { .. } => (15, 0),
+            Self::Standby { .. } | Self::Manual => (15, 0),
             Self::NotAllowed { .. } | Self::Excluded => (16, 0),
             Self::UnknownCluster => (17, 0),
         }
@@ -214,6 +218,7 @@ impl RankReason {
                 format!("drained, but no other exporter is healthy, {ready} ready")
             }
             Self::Standby { active } => format!("standby; {active} is active"),
+            Self::Manual => "fails over manually, unlike the other exporters".to_owned(),
             Self::Lossy { ready } => format!("the link loses packets, {ready} ready"),
             Self::NotAllowed {
                 region: Some(region),

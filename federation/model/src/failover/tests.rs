@@ -13,6 +13,7 @@ use crate::testing;
 mod excluded;
 mod guard;
 mod hosts;
+mod manual;
 mod paths;
 mod spill;
 

@@ -93,6 +93,7 @@ impl State {
         self.advance_rotations(self.now, &mut changed);
         self.advance_drains(self.now, &mut changed);
         self.advance_gateway_drains(self.now, &mut changed);
+        self.add_clusters_with_changed_viewers(&mut changed);
 
         Applied {
             outcomes,

@@ -1,6 +1,7 @@
 //! Keeps the active cluster of each service, and writes it into all exports that fail over
 //! manually. Each exporter thus finds it in its own export, whatever the scopes of the others.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 use super::State;
@@ -16,10 +17,15 @@ impl State {
         self.command_set >= CLAIMS_COMMAND_SET
     }
 
-    /// Takes over the claims in the exports of a rebuilt catalog, or a catalog of release 0.4.
+    /// Takes over the claims in the exports of a rebuilt catalog, or a catalog of release 0.4. Old
+    /// log entries lead here, so it compares the terms and not their ranks.
     pub(super) fn adopt_claims(&mut self) {
         for (service, exporters) in self.exports.iter() {
-            if let Some(claim) = ActiveCluster::among(exporters.values().map(AsRef::as_ref)) {
+            let latest = exporters
+                .values()
+                .filter_map(|export| Some((export.active.as_ref()?, export.first_seen)))
+                .min_by_key(|(claim, first_seen)| (Reverse(claim.term), *first_seen));
+            if let Some((claim, _)) = latest {
                 self.claims.insert(service.clone(), claim.clone());
             }
         }
@@ -82,8 +88,14 @@ impl State {
         offered: ActiveCluster,
         changed: &mut Vec<ItemKey>,
     ) {
+        let compares_ranks = self.supports_limits();
         let claim = self.claims.get_or_insert_with(service, || offered.clone());
-        if offered.term > claim.term {
+        let is_later = if compares_ranks {
+            offered.rank() > claim.rank()
+        } else {
+            offered.term > claim.term
+        };
+        if is_later {
             *claim = offered;
         }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::State;
-use crate::command::{Command, DECLARATIONS_COMMAND_SET, RECOVERY_COMMAND_SET};
+use crate::command::{Command, DECLARATIONS_COMMAND_SET, LIMITS_COMMAND_SET, RECOVERY_COMMAND_SET};
 use crate::drain::{Drain, DrainScope, Traffic};
 use crate::ids::UnixMillis;
 use crate::operator_state::{Decision, Decisions, Member, OperatorState, Subject};
@@ -46,7 +46,7 @@ impl State {
             ca_sha256,
             vip_ranges: self.vip_ranges,
             has_new_defaults: self.has_new_defaults,
-            decisions: Arc::clone(&self.decisions),
+            decisions: self.decisions_for_agents(),
             declared: Arc::clone(&self.declared),
         })
     }
@@ -54,6 +54,11 @@ impl State {
     /// Whether all servers know [`RECOVERY_COMMAND_SET`].
     pub fn supports_recovery(&self) -> bool {
         self.command_set >= RECOVERY_COMMAND_SET
+    }
+
+    /// Whether all servers know [`LIMITS_COMMAND_SET`].
+    pub(super) fn supports_limits(&self) -> bool {
+        self.command_set >= LIMITS_COMMAND_SET
     }
 
     pub(super) fn raise_command_set(&mut self, to: u32) {

@@ -88,6 +88,17 @@ impl State {
             self.declare_member(cluster, member, changed, previous_exports);
         }
 
+        // A deleted entry must not keep the rights that the deletion of its fields would end.
+        if self.supports_limits() {
+            let previous = Arc::clone(&self.declared);
+            let empty = DeclaredMember::default();
+            for (cluster, _) in previous.members() {
+                if !declaration.members.contains_key(cluster) {
+                    self.declare_member(cluster, &empty, changed, previous_exports);
+                }
+            }
+        }
+
         Arc::make_mut(&mut self.declared).applied = Some(declaration.clone());
         Ok(())
     }

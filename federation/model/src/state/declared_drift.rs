@@ -6,12 +6,27 @@ use crate::declaration::DeclaredMember;
 use crate::ids::ClusterId;
 
 impl State {
-    /// The declared clusters that differ from their entries, each with the cause and the next step.
+    /// The clusters that differ from their entries or have none, each with the cause and the next
+    /// step.
     pub fn declaration_differences(&self) -> Vec<(ClusterId, String)> {
         let mut differences = Vec::new();
         for (cluster, member) in self.declared.members() {
             if let Some(difference) = self.difference(cluster, member) {
                 differences.push((cluster.clone(), difference));
+            }
+        }
+
+        if self.declared.applied().is_none() {
+            return differences;
+        }
+        for cluster in self.clusters.keys() {
+            if self.declared.member(cluster).is_none() {
+                let text = format!(
+                    "it is a member with the grant \"{}\", but has no entry; add an entry, with \
+                     `removed: true` to remove the cluster",
+                    self.grant_of(cluster)
+                );
+                differences.push((cluster.clone(), text));
             }
         }
         differences

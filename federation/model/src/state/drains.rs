@@ -48,6 +48,11 @@ impl State {
             });
         }
 
+        if let Some(service) = scope.service()
+            && self.supports_limits()
+        {
+            self.reveal_drains(service);
+        }
         let present = self.find_drain(cluster, scope);
 
         // The traffic in the cluster's record is as old as the last log entry.

@@ -83,6 +83,10 @@ impl State {
             self.assign_vip(&new.service)?;
         }
 
+        if present.is_none() && self.supports_limits() {
+            self.reveal_drains(&new.service);
+        }
+
         self.unused_vips.remove(&new.service);
         if let Some(session) = self.sessions.get_mut(&new.cluster) {
             session.withdrawn.remove(&new.service);

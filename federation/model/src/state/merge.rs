@@ -33,6 +33,13 @@ impl State {
         for DatedDecision { at, decision } in saved.later_than(&self.decisions).iter() {
             let subject = decision.subject();
 
+            if let Decision::Drain { scope, .. } = decision
+                && let Some(service) = scope.service()
+                && self.supports_limits()
+            {
+                self.reveal_drains(service);
+            }
+
             if let Decision::Drain {
                 cluster,
                 scope,

@@ -220,11 +220,14 @@ impl State {
     }
 
     /// The present value of an item if it exists and `cluster` may see it. All clusters see
-    /// clusters and bundles. The scope of an export controls who sees it and the VIP of its
-    /// service.
+    /// clusters and bundles. The scope of an export controls who sees it, the VIP of its
+    /// service, and the name of that service in drains.
     pub fn visible(&self, cluster: &ClusterId, key: &ItemKey) -> Option<Item> {
         match key {
-            ItemKey::Cluster(id) => self.clusters.get(id).cloned().map(Item::Cluster),
+            ItemKey::Cluster(id) => {
+                let record = self.clusters.get(id)?;
+                Some(Item::Cluster(self.cluster_for(cluster, record)))
+            }
             ItemKey::Bundle(domain) => self
                 .bundles
                 .get(domain)
@@ -340,7 +343,7 @@ impl State {
         }
     }
 
-    fn service_visible(&self, cluster: &ClusterId, service: &ServiceId) -> bool {
+    pub(super) fn service_visible(&self, cluster: &ClusterId, service: &ServiceId) -> bool {
         self.exports_of(service).any(|e| e.visible_to(cluster))
     }
 }

@@ -60,10 +60,19 @@ impl State {
         // No server has this state yet, so there are no watchers to notify.
         let changed = &mut Vec::new();
         for copy in copies {
-            state.merge_decisions(&copy.decisions, LaterDrains::All, changed, &mut Vec::new());
+            let decisions = state.unknown_decisions(&copy.decisions);
+            state.merge_decisions(&decisions, LaterDrains::All, changed, &mut Vec::new());
             state.merge_declared(&copy.declared, changed, &mut Vec::new());
         }
+        for view in std::iter::once(&trusted_view).chain(other_views) {
+            for service in view.exports.keys() {
+                state.reveal_drains(service);
+            }
+        }
         for ((cluster, scope), drain) in overrides {
+            if let Some(service) = scope.service() {
+                state.reveal_drains(service);
+            }
             state.insert_drain(&cluster, &scope, drain);
             Arc::make_mut(&mut state.decisions).record(
                 Decision::Drain {

@@ -9,6 +9,7 @@ mod declarations;
 mod declared_credentials;
 mod drains;
 mod exports;
+mod hidden_drains;
 mod leases;
 mod owners;
 mod relationships;

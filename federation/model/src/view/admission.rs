@@ -92,9 +92,8 @@ impl FederationView {
                     drain,
                 } => {
                     if let Some(cluster) = self.clusters.get_mut(cluster) {
-                        let mut drains = cluster.scheduled_drains();
-                        drains.insert(scope.clone(), *drain);
-                        cluster.follow_drains(drains, now);
+                        let scope = scope.revealed(self.exports.keys());
+                        cluster.replace_drains([(scope, *drain)], now);
                     }
                 }
                 Decision::Relationship { .. }

@@ -64,13 +64,11 @@ impl FederationView {
                 continue;
             }
 
-            let mut drains = before.scheduled_drains();
             // Of two overrides of one scope, the one that leaves less traffic applies.
             own.sort_by_key(|it| (std::cmp::Reverse(it.traffic), it.is_fence));
-            drains.extend(own.iter().map(|it| (it.scope.clone(), it.drain())));
 
             let mut cluster = before.clone();
-            cluster.follow_drains(drains, now);
+            cluster.replace_drains(own.iter().map(|it| (it.scope.clone(), it.drain())), now);
             changes.extend(
                 cluster
                     .drains

@@ -217,7 +217,7 @@ impl Context {
             .filter(|saved| saved.lineage.founded == state.lineage().founded);
         let decisions = saved
             .as_ref()
-            .map(|saved| saved.decisions.later_than(state.decisions()))
+            .map(|saved| state.unknown_decisions(&saved.decisions))
             .unwrap_or_default();
 
         let saved_vips = watcher.saved.into_iter().flat_map(|saved| &saved.vips);

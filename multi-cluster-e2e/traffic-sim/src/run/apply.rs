@@ -121,6 +121,7 @@ impl Run {
         match edit {
             Edit::Scope(scope) => workload.scope = scope,
             Edit::Annotate => workload.term = Some(0),
+            Edit::WriteTerm(term) => workload.term = Some(term),
             Edit::AddPod => pods.push(new_pod),
             Edit::ChangePod { from, to } => {
                 pods.iter_mut()
@@ -153,7 +154,7 @@ impl Run {
             .get(cluster)
             .context("unknown cluster")?;
         let known = agent.view.active_cluster(&service_id(service));
-        let term = ActiveCluster::next_term(known, self.world.time());
+        let term = ActiveCluster::promotion(&parse(cluster), known, self.world.time()).term;
 
         let world = &mut self.world;
         world

@@ -1,5 +1,5 @@
 use super::*;
-use crate::command::{CLAIMS_COMMAND_SET, Registration};
+use crate::command::{CLAIMS_COMMAND_SET, LIMITS_COMMAND_SET, Registration};
 use crate::{ActiveCluster, Recovery};
 
 const UPGRADE: Command = Command::RaiseCommandSet {
@@ -70,6 +70,24 @@ fn automatic_failover_ends_even_the_highest_claim() {
     machine.put(manual("west", 1));
 
     assert_eq!(stored(&machine, "west").active, Some(claim("west", 1)));
+}
+
+#[test]
+fn promotion_replaces_the_highest_term_once_all_servers_compare_ranks() {
+    let highest = claim("east", u64::MAX);
+    let promotion = ActiveCluster::promotion(&cluster("west"), [&highest], UnixMillis(1));
+    let mut machine = machine();
+    machine.put(manual("east", u64::MAX));
+
+    machine.put(manual("west", promotion.term));
+    assert_eq!(stored(&machine, "east").active, Some(highest));
+
+    machine.accept(Command::RaiseCommandSet {
+        to: LIMITS_COMMAND_SET,
+    });
+    machine.put(manual("west", promotion.term));
+    machine.put(manual("east", u64::MAX));
+    assert_eq!(stored(&machine, "east").active, Some(promotion));
 }
 
 #[test]

@@ -2,7 +2,7 @@ use super::*;
 use crate::UserRole;
 use crate::audit::Operator;
 use crate::cluster_grant::GrantUpdate;
-use crate::command::COMMAND_SET;
+use crate::command::{COMMAND_SET, DECLARATIONS_COMMAND_SET};
 use crate::declaration::{Declaration, DeclaredMember};
 use crate::global_host::HostGrant;
 use crate::testing::parse;
@@ -84,6 +84,49 @@ fn omission_removes_no_member_and_widens_no_grant() {
     })));
     assert_eq!(grant_of_west(&machine), "namespaces=shop region=eu");
     assert!(machine.state.cluster(&cluster("west")).is_some());
+}
+
+#[test]
+fn deleted_entry_ends_the_logins_and_hosts_and_is_reported() {
+    let west = DeclaredMember {
+        region: Some(parse("eu")),
+        logins: Some(UserRole::Admin),
+        hosts: [(parse("www.example.com"), HostGrant::default())].into(),
+        ..exporting("shop")
+    };
+
+    // The log of release 0.5 keeps its result.
+    for (command_set, grant, hosts) in [
+        (COMMAND_SET, "namespaces=shop region=eu", 0),
+        (
+            DECLARATIONS_COMMAND_SET,
+            "namespaces=shop region=eu logins=admin",
+            1,
+        ),
+    ] {
+        let mut machine = Machine::with_clusters(&["west"]);
+        machine.accept(Command::RaiseCommandSet { to: command_set });
+        machine.accept(Command::AdoptCluster {
+            cluster: cluster("west"),
+            owner: Owner::implied_by(KeyHash([1; 32])),
+        });
+        assert_eq!(machine.state.declaration_differences(), []);
+
+        machine.accept(declare_west(1, &west));
+        machine.accept(Command::Declare(Box::new(Declaration {
+            clusterset: domain("lab"),
+            generation: 2,
+            members: BTreeMap::new(),
+        })));
+
+        let state = &machine.state;
+        assert_eq!(grant_of_west(&machine), grant);
+        assert_eq!(state.clusters[&cluster("west")].host_grants.len(), hosts);
+        let [(_, difference)] = &state.declaration_differences()[..] else {
+            panic!("expected one difference");
+        };
+        assert!(difference.contains("has no entry") && difference.contains(grant));
+    }
 }
 
 #[test]

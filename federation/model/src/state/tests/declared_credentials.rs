@@ -198,7 +198,8 @@ fn removal_or_revocation_ends_the_credential_for_good() {
         machine.wait_with_east(3_600_000, DOWN);
 
         assert_eq!(machine.reject(join(2)).reason(), "credential_ended");
-        assert_eq!(machine.state.declaration_differences().len(), 1);
+        let differences = machine.state.declaration_differences();
+        assert!(differences[0].1.contains("has ended its credential"));
 
         let hash = TokenHash([10; 32]);
         let renewed = DeclaredMember {

@@ -153,7 +153,7 @@ pub(super) fn capacity(snapshot: &DashboardSnapshot, service: &ServiceId) -> Opt
     busiest.truncate(MAX_PAIRS / count_pairs(routing, service).max(1));
 
     let without = |(id, _): (&ClusterId, _)| (id.clone(), routing.load_without(service, id).into());
-    let is_sticky = exports(routing, service).any(|export| export.session_affinity.is_client_ip());
+    let is_sticky = federation_model::failover::is_sticky(exports(routing, service));
     Some(Capacity {
         spill_over_at: (!is_sticky).then(|| Utilization::TARGET.percent()),
         without: busiest.into_iter().map(without).collect(),
