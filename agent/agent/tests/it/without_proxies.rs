@@ -213,7 +213,8 @@ async fn policy_closes_an_export_whose_clients_the_gateways_cannot_see() {
         policy("demo", allowing("west.lab/ns/shop/sa/front")),
     );
     wait_for_decision(&agent, "refused", "EndToEnd").await;
-    finding(&agent, "ServiceExport demo/echo", "export_limited").await;
+    let names_cause = |page: &Value| page["exports"][0]["problem"].to_string().contains("hides");
+    agent.wait_status("the cause", names_cause).await;
 
     east.api
         .put(AUTHORIZATION, policy("demo", json!({"rules": [{}]})));
