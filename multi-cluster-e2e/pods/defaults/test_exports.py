@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from labels import shop
 from support import cli
 from support.callers import LOCAL_PLAIN, REMOTE_PLAIN
 from support.cli import WEST
@@ -101,3 +102,15 @@ def test_endpoint_slice_exports_no_pod_of_another_namespace() -> None:
         with applied(grant):
             wait_for(lambda: is_answered(name), True)
         wait_for(lambda: is_answered(name), False)
+
+
+@pytest.mark.usefixtures("labeled_shop")
+def test_failover_endpoints_end_with_the_role_of_the_agent() -> None:
+    """So an uninstall without hooks deletes them too."""
+    role = kubectl("get", "clusterrole/isthmus-agent", "-o", "jsonpath={.metadata.uid}", cluster="east")
+
+    def owners() -> set[str]:
+        slices = shop.items("endpointslices", "-l", "isthmus.dev/failover-endpoints")
+        return {owner["uid"] for one in slices for owner in one["metadata"]["ownerReferences"]}
+
+    wait_for(owners, {role})

@@ -152,3 +152,19 @@ async fn nodes_are_watched_only_for_a_node_port_service() {
     });
     stopped.await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn source_follows_the_role_that_owns_failover_endpoints() {
+    const ROLES: &str = "/apis/rbac.authorization.k8s.io/v1/clusterroles";
+    let api = FakeApi::start().await;
+    api.set(|shared| {
+        shared.served.push(ROLES);
+        shared.serves_objects = true;
+    });
+    api.put(ROLES, json!({"metadata": {"name": "isthmus-agent"}}));
+
+    let source = Running::start(&api).await;
+    source.observed(|now| now.release_uid.is_some()).await;
+    api.delete(ROLES, "", "isthmus-agent");
+    source.observed(|now| now.release_uid.is_none()).await;
+}
