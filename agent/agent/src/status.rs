@@ -1,6 +1,7 @@
 //! `/status`: the state of the agent as JSON, for operators and `isthmus-lab`.
 
 mod diagnostics;
+mod enforcement;
 mod export_notes;
 pub(crate) mod failures;
 pub mod kubernetes;
@@ -79,6 +80,8 @@ pub struct StatusPage {
     pub certificates: Certificates,
     /// Why each JWKS cannot be fetched.
     pub jwks_failures: JwksFailures,
+    /// The configuration without the mesh.
+    pub data_plane: MeshReceiver,
     /// The mesh, if it is enabled.
     pub ir: MeshReceiver,
     /// The exports that do not fit into the memory for imports.

@@ -15,7 +15,7 @@ use crate::{Federation, Member, NodeConfig, Peer, PodConfig, Route};
 
 /// The newest version of [`Changes`]. `docs/internals/protocols.md` has what each version adds, and
 /// the rules for a new one.
-pub const PROTOCOL_VERSION: u32 = 5;
+pub const PROTOCOL_VERSION: u32 = 6;
 
 /// New and changed entries. `None` removes one.
 pub(crate) type Patch<K, V> = Vec<(K, Option<V>)>;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use agent_data_plane::sidecars::PortSet;
 use agent_data_plane::{Target, Via};
 use agent_ir::{POD_HOST, PodNetwork};
-use federation_model::{AppProtocol, SpiffeId};
+use federation_model::{AppProtocol, ClusterId, SpiffeId};
 use serde::{Deserialize, Serialize};
 
 use crate::{Federation, Member, Route};
@@ -93,6 +93,22 @@ impl NodeConfig {
         }
 
         addresses
+    }
+
+    /// The active cluster of each destination that fails over manually.
+    pub fn active_clusters(&self) -> BTreeMap<SocketAddr, ClusterId> {
+        let local = self.federation.as_ref().map(|it| &it.trust.cluster);
+
+        let mut clusters = BTreeMap::new();
+        for (address, route) in &self.routes {
+            let active = if route.is_active {
+                local
+            } else {
+                route.port.active_cluster.as_ref()
+            };
+            clusters.extend(active.map(|cluster| (*address, cluster.clone())));
+        }
+        clusters
     }
 
     /// Whether the proxy of the client must detect HTTP, because a sidecar selects its filters

@@ -19,8 +19,8 @@ pub struct Route {
     pub port: EgressListener,
     /// The route for HTTP connections, if a waypoint replaces the local targets.
     pub http: Option<Arc<Self>>,
-    /// Whether the local cluster is the active cluster of the service. A promotion of another
-    /// cluster then closes the connections. Since version 5; node proxies before 0.5 ignore it.
+    /// Whether the local cluster is the active cluster of the service. Release 0.5 has only this
+    /// field, and not [`EgressListener::active_cluster`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_active: bool,
     /// Whether changes of a list of remote endpoints do not arrive at present. Node proxies before
@@ -60,7 +60,7 @@ impl Route {
             service: Some((backend.id.port.service.clone(), backend.id.host().into())),
             port: port.into(),
             http: None,
-            is_active: backend.policy.tcp_timeouts.while_active.is_some(),
+            is_active: port.active.as_ref().is_some_and(|it| it.cluster == *local),
             has_outdated_endpoints: port.endpoints().any(Endpoint::is_outdated),
             gateways: port.endpoints().filter_map(gateways).collect(),
         };

@@ -39,6 +39,9 @@ pub struct EgressListener {
     /// has a release before 0.4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub affinity_seconds: Option<NonZeroU32>,
+    /// Set if the service fails over manually. Connections to all other clusters are closed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub active_cluster: Option<ClusterId>,
     /// Targets by priority. A group is used only if no target of an earlier group is reachable.
     /// Shared between configurations; the `Vec` makes comparison of equal pointers cheap.
     pub groups: Arc<Vec<TargetGroup>>,
@@ -56,6 +59,7 @@ impl EgressListener {
             connect_timeout: DEFAULT_CONNECT_TIMEOUT,
             sticky: false,
             affinity_seconds: None,
+            active_cluster: None,
             groups,
         }
     }

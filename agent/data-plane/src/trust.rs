@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use federation_model::revocation::Holder;
 use federation_model::{Bundle, ClusterId, ExportScope, Revoked, SpiffeId, TrustDomain};
 use serde::{Deserialize, Serialize};
 
@@ -116,10 +117,20 @@ impl Trust {
         included.map(|(domain, _)| domain)
     }
 
-    /// Whether an operator has revoked this identity.
-    pub fn is_revoked(&self, id: &SpiffeId) -> bool {
-        let bundle = self.bundles.get(id.trust_domain());
-        bundle.is_some_and(|bundle| bundle.revoked.contains(&Revoked::Identity(id.clone())))
+    /// Whether an operator has revoked this identity, or has [blocked](Holder::all_servers) it.
+    pub fn rejects_server(&self, id: &SpiffeId) -> bool {
+        self.bundles.get(id.trust_domain()).is_some_and(|bundle| {
+            bundle.revoked.contains(&Revoked::Identity(id.clone()))
+                || Holder::blocked_by(bundle).any(|holder| holder.has_identity(id))
+        })
+    }
+
+    /// The cluster of a verified server. A server without mTLS is in the local cluster.
+    pub fn cluster_of(&self, server: Option<&SpiffeId>) -> Option<&ClusterId> {
+        match server.map(SpiffeId::trust_domain) {
+            Some(domain) if *domain != self.trust_domain => self.cluster_domains.get(domain),
+            _ => Some(&self.cluster),
+        }
     }
 
     /// The revoked identities and certificates of a trust domain.

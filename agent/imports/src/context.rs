@@ -34,6 +34,7 @@ pub(crate) struct PlanContext {
     is_disconnected: bool,
     /// Revoked identities of all trust domains.
     pub(crate) revoked: RevokedIds,
+    pub(crate) revoked_for_envoys: RevokedIds,
 }
 
 impl PlanContext {
@@ -44,6 +45,7 @@ impl PlanContext {
     ) -> Self {
         Self {
             revoked: RevokedIds::new(view.bundles.values()),
+            revoked_for_envoys: RevokedIds::for_envoys(view.bundles.values()),
             inputs: Arc::clone(&failover.inputs),
             loads: Arc::clone(&failover.loads),
             unreachable: failover.unreachable.clone(),
@@ -91,7 +93,7 @@ impl PlanContext {
             && self.address_mode == before.address_mode
             && self.outbound_gateways == before.outbound_gateways
             && self.is_disconnected == before.is_disconnected
-            && self.revoked == before.revoked
+            && self.revoked_for_envoys == before.revoked_for_envoys
             && self.inputs.policies == before.inputs.policies
             && place(self) == place(before);
 

@@ -4,11 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_data_plane::{ServicePortId, proxy_timing};
-use agent_exports::local::ExportRole;
 use agent_ir::{Endpoint, ImportedPort, LocalRank, PortEndpoints, Priority};
 use federation_model::export::Protocol;
 use federation_model::failover::{RankReason, RankedExporter, Ranking};
-use federation_model::{ServicePort, Traffic, UnixMillis};
+use federation_model::{ActiveCluster, ServicePort, Traffic, UnixMillis};
 
 use super::context::PlanContext;
 use super::pod_access::{LocalPath, prefers_zone};
@@ -84,14 +83,16 @@ impl RankedPort<'_> {
             .unwrap_or_default();
         addresses.extend(&service.access.cluster_ips);
 
-        let port = PortEndpoints {
+        let mut port = PortEndpoints {
             vip: addresses,
             app: self.port.application_protocol(),
             connect_timeout: self.connect_timeout(),
             sticky: service.import.session_affinity.is_client_ip(),
             affinity_seconds: service.import.session_affinity.timeout_seconds(),
+            active: self.only_active_cluster().cloned(),
             priorities: self.priorities(Client::WorkloadProxy),
         };
+        context.revoked_for_envoys.exclude_from(&mut port);
 
         ImportedPort {
             port,
@@ -99,9 +100,6 @@ impl RankedPort<'_> {
             is_direct: service.access.local_path == LocalPath::Direct,
             local_rank: self.local_rank(),
             is_manual: ranking.is_manual,
-            is_active: service
-                .own
-                .is_some_and(|own| own.role == ExportRole::Active),
             has_failover_policy: ranking.policy.is_some(),
             spills_over: ranking.spills_over(),
             prefers_zone: prefers_zone(service.import.traffic_distribution.as_deref()),
@@ -112,6 +110,18 @@ impl RankedPort<'_> {
                 .map(|it| it.cluster.clone())
                 .collect(),
         }
+    }
+
+    /// The claim, if the local clients may use no other cluster. They may while the claim binds only
+    /// some exports, and none of this cluster.
+    fn only_active_cluster(&self) -> Option<&ActiveCluster> {
+        let exports = self.service.exports.iter().map(AsRef::as_ref);
+        let claim = ActiveCluster::among(exports.clone())?;
+        let own = self.service.export_of(&self.context.cluster);
+
+        let is_bound =
+            own.is_some_and(|it| claim.binds(it)) || exports.clone().all(|it| claim.binds(it));
+        is_bound.then_some(claim)
     }
 
     fn local_rank(&self) -> LocalRank {

@@ -74,8 +74,6 @@ pub struct ImportedPort {
     pub local_rank: LocalRank,
     /// Whether the service has one active cluster.
     pub is_manual: bool,
-    /// Whether the service fails over manually, and the local cluster is its active cluster.
-    pub is_active: bool,
 }
 
 /// The rank of the local pods under a `cluster.local` name that fails over.
@@ -122,7 +120,6 @@ impl ImportedPort {
             is_direct: false,
             local_rank: LocalRank::First,
             is_manual: false,
-            is_active: false,
         }
     }
 

@@ -135,6 +135,7 @@ impl From<&PortEndpoints> for EgressListener {
             connect_timeout: port.connect_timeout,
             sticky: port.sticky,
             affinity_seconds: port.affinity_seconds,
+            active_cluster: port.active.as_ref().map(|active| active.cluster.clone()),
             groups: Arc::new(groups.collect()),
         }
     }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_data_plane::{DEFAULT_CONNECT_TIMEOUT, Via};
-use federation_model::{AppProtocol, ClusterId, SpiffeId, Zone};
+use federation_model::{ActiveCluster, AppProtocol, ClusterId, SpiffeId, Zone};
 
 use crate::{DataPlaneMode, Workload};
 
@@ -60,6 +60,8 @@ pub struct PortEndpoints {
     pub sticky: bool,
     /// With `sticky`: how long an idle client keeps its endpoint.
     pub affinity_seconds: Option<NonZeroU32>,
+    /// Set if the service fails over manually, and its clients may use only the active cluster.
+    pub active: Option<ActiveCluster>,
     /// A priority is used only if no endpoint of an earlier one is reachable.
     pub priorities: Arc<Vec<Priority>>,
 }
@@ -131,6 +133,7 @@ impl PortEndpoints {
             connect_timeout: DEFAULT_CONNECT_TIMEOUT,
             sticky: false,
             affinity_seconds: None,
+            active: None,
             priorities: priorities.into(),
         }
     }

@@ -141,7 +141,7 @@ impl Ir {
             .cloned();
         let revoked = identity
             .iter()
-            .filter(|id| self.trust().is_revoked(id))
+            .filter(|id| self.trust().rejects_server(id))
             .cloned()
             .collect();
 

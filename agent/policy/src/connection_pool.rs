@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use federation_model::active_cluster::ServiceHash;
 use serde::{Deserialize, Serialize};
 
 use crate::Share;
@@ -72,10 +71,10 @@ pub struct TcpTimeouts {
     pub idle: Option<Duration>,
     /// Time since it was opened, at least 1 ms.
     pub max_duration: Option<Duration>,
-    /// The connection ends when the local cluster is no longer active for this service. No resource
+    /// A hash of a service and its active cluster. The connection ends when it changes. No resource
     /// sets it.
     #[serde(skip)]
-    pub while_active: Option<ServiceHash>,
+    pub while_active: Option<u64>,
 }
 
 /// A limit of parallel retries that grows with the requests.

@@ -20,6 +20,7 @@ use agent_policy::{
     Balancing, Client, Domain, LocalityLb, RuleEntry, Source, Subset, TrafficPolicy,
 };
 use federation_model::active_cluster::ServiceHash;
+use federation_model::endpoint_list::stable_hash;
 use federation_model::{AppProtocol, Namespace};
 
 use self::client_tls::Caller;
@@ -194,14 +195,18 @@ impl Context<'_> {
         ))
     }
 
-    /// Local connections pass no east-west gateway, which would close them after a promotion.
+    /// Local connections pass no east-west gateway, which would close them after a promotion. The
+    /// gateways of another cluster may not learn of the promotion.
     fn end_with_demotion(&self, backend: &mut Backend) {
-        let id = &backend.id.port;
-        let import = self.clusterset.imports.get(id);
+        let Some(active) = &backend.port.active else {
+            return;
+        };
 
-        if backend.spans_clusters && import.is_some_and(|it| it.is_active) {
-            backend.policy.tcp_timeouts.while_active = Some(ServiceHash::of(&id.service));
+        let ServiceHash(mut key) = ServiceHash::of(&backend.id.port.service);
+        if active.cluster != self.clusterset.trust.cluster {
+            key ^= stable_hash(&[active.cluster.as_str()]);
         }
+        backend.policy.tcp_timeouts.while_active = Some(key);
     }
 
     /// An imported port whose local endpoints have their workloads.
@@ -281,6 +286,7 @@ impl Context<'_> {
                 LocalRank::Excluded => remote_pods.to_vec(),
             });
             port.connect_timeout = import.connect_timeout;
+            port.active = import.active;
             *spans_clusters = true;
         }
     }

@@ -202,7 +202,7 @@ impl Translator {
             entry_workloads: &self.outline.entry_workloads(&workloads),
             mesh,
             clusterset,
-            revoked: &RevokedIds::new(trust.bundles.values()),
+            revoked: &RevokedIds::for_envoys(trust.bundles.values()),
             workloads: &workloads,
             local_ports: &self.local_ports.clone(),
             short_pools: &short_pools,

@@ -9,6 +9,7 @@
 
 mod clusters;
 mod http;
+mod port_chains;
 mod ports;
 mod routes;
 pub(crate) mod tls;
@@ -31,6 +32,7 @@ use crate::upstream;
 use crate::upstream::external::SharedEndpoints;
 use crate::upstream::{ClientKind, Upstream};
 
+pub(crate) use self::port_chains::port_chains;
 pub(crate) use self::ports::{BACKENDS_SUFFIX, listener_name};
 
 /// The beginning of the names of filter chains for mTLS with the identities of the mesh.

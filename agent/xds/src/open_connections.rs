@@ -1,24 +1,36 @@
-//! Closes the open connections that a changed policy or a revocation denies, and keeps the others.
+//! Closes the open connections that a changed policy, a revocation or a promotion ends, and keeps
+//! the others.
 //!
 //! Envoy authorizes a connection only once, and can close only all connections of a filter chain.
 //! So each Envoy reports the clients of its open connections with its statistics, and the agent
-//! replaces a chain only if one of them is now denied.
+//! replaces a chain only if one of them is now denied. `servers` does the same for their servers.
 
+pub(crate) mod calls;
+pub(crate) mod chains;
 mod generations;
 pub(crate) mod report;
+mod revoked_servers;
+mod servers;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
+use agent_ir::Ir;
 use tokio::sync::watch;
 
 use self::generations::{ALL_CHAINS, Generations};
 use self::report::{OpenConnection, Report};
+use self::servers::{Observation, ServerMonitor};
+use crate::node::NodeInfo;
 use crate::resource::Version;
+use crate::status::ConnectionStatus;
 
 /// Number of reports that are checked after a change. A connection that began just before it
 /// appears in the second or third.
 const CHECKED_REPORTS: u8 = 4;
+/// Number of checked reports after which all denied clients are known.
+const COMPLETE_REPORTS: u8 = 3;
 
 /// Passes the reports of sidecars to their xDS streams, by node id. Clones share them.
 #[derive(Debug, Clone, Default)]
@@ -43,6 +55,9 @@ impl OpenConnections {
             rules: None,
             has_changed: false,
             remaining_reports: 0,
+            servers: ServerMonitor::default(),
+            applied_sequence: 0,
+            is_applied: false,
         }
     }
 
@@ -61,15 +76,84 @@ pub(crate) struct ConnectionMonitor {
     /// Whether they changed since all connections were last closed.
     has_changed: bool,
     remaining_reports: u8,
+    servers: ServerMonitor,
+    /// The last configuration that Envoy has accepted completely.
+    applied_sequence: u64,
+    /// Whether it includes the last promotion, revocation and closing.
+    is_applied: bool,
+}
+
+/// The result of a report.
+#[derive(Debug)]
+pub(crate) struct CheckedReport {
+    pub(crate) status: ConnectionStatus,
+    /// Whether the resources of the Envoy must be computed again.
+    pub(crate) needs_update: bool,
 }
 
 impl ConnectionMonitor {
-    /// Waits for a report that must be checked. Cancel-safe.
+    /// Waits for the next report. Cancel-safe.
     pub(crate) async fn reported(&mut self) {
-        if self.remaining_reports == 0 || self.reports.changed().await.is_err() {
-            return std::future::pending().await;
+        if self.reports.changed().await.is_err() {
+            std::future::pending().await
         }
-        self.remaining_reports -= 1;
+    }
+
+    /// Checks the servers of a new report.
+    pub(crate) fn check_report(&mut self, node: &NodeInfo, now: Instant) -> CheckedReport {
+        let report = self.reports.borrow();
+        let seen = Observation {
+            node,
+            report: &report,
+            is_current: self.is_applied,
+            now,
+        };
+
+        let before = self.generations.clone();
+        let outdated_services = self.servers.check(seen, &mut self.generations);
+        let has_closed = self.generations != before;
+        self.is_applied &= !has_closed;
+
+        // Only the resources of the Envoy say which clients are denied.
+        let checks_clients = self.remaining_reports > 0;
+        let may_find_clients = self.remaining_reports > CHECKED_REPORTS + 1 - COMPLETE_REPORTS;
+        self.remaining_reports = self.remaining_reports.saturating_sub(1);
+
+        let status = ConnectionStatus {
+            checked_at: now,
+            checked_sequence: self.applied_sequence,
+            outdated_services,
+            is_closing: !self.is_applied
+                || report.is_draining
+                || may_find_clients
+                || self.servers.awaits_report(),
+        };
+        CheckedReport {
+            status,
+            needs_update: has_closed || checks_clients,
+        }
+    }
+
+    /// Closes the connections that a promotion in `ir` ends, as far as they are known.
+    pub(crate) fn follow(&mut self, ir: &Arc<Ir>, node: &NodeInfo, now: Instant) {
+        let report = self.reports.borrow();
+        let seen = Observation {
+            node,
+            report: &report,
+            is_current: false,
+            now,
+        };
+
+        if self.servers.follow(ir, seen, &mut self.generations) {
+            self.is_applied = false;
+            self.servers.check(seen, &mut self.generations);
+        }
+    }
+
+    /// Records that Envoy has accepted all its resources.
+    pub(crate) fn record_applied(&mut self, sequence: u64) {
+        self.applied_sequence = sequence;
+        self.is_applied = true;
     }
 
     /// Advances the generation of each chain with a denied connection. The first rules count as
@@ -85,14 +169,16 @@ impl ConnectionMonitor {
             return;
         }
 
-        let report = self.reports.borrow_and_update();
+        let report = self.reports.borrow();
         if report.is_truncated && std::mem::take(&mut self.has_changed) {
             self.generations.advance(ALL_CHAINS);
+            self.is_applied = false;
         }
 
         for open in &report.connections {
             if open.generation == self.generations.get(&open.chain) && is_denied(open) {
                 self.generations.advance(&open.chain);
+                self.is_applied = false;
             }
         }
     }
@@ -117,7 +203,7 @@ mod tests {
 
         all.publish("shop/web", || Report {
             connections,
-            is_truncated: false,
+            ..Report::default()
         });
         monitor.check(Version(1), |_| false);
         monitor.check(Version(2), |_| false);
@@ -137,8 +223,8 @@ mod tests {
         let all = OpenConnections::default();
         let mut monitor = all.monitor("shop/web");
         all.publish("shop/web", || Report {
-            connections: Vec::new(),
             is_truncated: true,
+            ..Report::default()
         });
 
         for (rules, expected) in [(Version(1), 0), (Version(2), 1), (Version(2), 1)] {

@@ -1,11 +1,13 @@
 //! Which Envoy has accepted which configuration.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use federation_kit::build_info;
 use federation_model::certificate_kind::{EarliestEnds, keep_earliest};
-use federation_model::{CertificateKind, Lifetime};
+use federation_model::view::ProxyProgress;
+use federation_model::{CertificateKind, Lifetime, ServiceId};
 use tokio::sync::watch;
 
 use crate::rejection::RejectedResources;
@@ -14,6 +16,8 @@ use crate::session::Acknowledgement;
 /// Maximum number of connected proxies. The streams of Envoys have a lower limit, so they leave
 /// room for node proxies.
 pub const MAX_NODES: usize = 262_144;
+/// An Envoy without a report for this time sends no statistics. The usual interval is 5 s.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The status of one Envoy.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -45,9 +49,53 @@ pub struct NodeStatus {
     pub connected_at: Option<Instant>,
     /// The last certificate that it has accepted. For a node proxy, the one that ends first.
     pub certificate: Option<(CertificateKind, Lifetime)>,
+    /// `None` for a node proxy, which closes connections when it applies a configuration.
+    pub connections: Option<ConnectionStatus>,
+}
+
+/// What the last report of an Envoy shows. [`ProxyProgress`] explains the fields.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConnectionStatus {
+    /// The start of the stream, until the first report.
+    pub(crate) checked_at: Instant,
+    pub(crate) checked_sequence: u64,
+    pub(crate) outdated_services: BTreeSet<ServiceId>,
+    pub(crate) is_closing: bool,
+}
+
+impl ConnectionStatus {
+    pub(crate) fn new(connected_at: Instant) -> Self {
+        Self {
+            checked_at: connected_at,
+            checked_sequence: 0,
+            outdated_services: BTreeSet::new(),
+            is_closing: false,
+        }
+    }
 }
 
 impl NodeStatus {
+    fn progress(&self, name: &str) -> ProxyProgress {
+        let mut progress = ProxyProgress {
+            name: name.to_owned(),
+            applied_sequence: self.applied_sequence,
+            ..ProxyProgress::default()
+        };
+
+        match &self.connections {
+            // An earlier release does not close all connections to an old primary.
+            None if self.version.as_deref() != Some(build_info::VERSION) => {}
+            None => progress.checked_sequence = Some(self.applied_sequence),
+            Some(status) if status.checked_at.elapsed() < REPORT_TIMEOUT => {
+                progress.checked_sequence = Some(status.checked_sequence);
+                progress.outdated_services = status.outdated_services.clone();
+                progress.is_closing = status.is_closing;
+            }
+            Some(_) => {}
+        }
+        progress
+    }
+
     /// Why it does not run with its whole configuration.
     pub fn problem(&self) -> Option<&String> {
         self.rejection
@@ -104,6 +152,15 @@ impl XdsStatus {
     /// The current status of all connected Envoys.
     pub fn nodes(&self) -> Nodes {
         copy_nodes(&self.0.borrow())
+    }
+
+    /// How far each Envoy and node proxy has followed the promotions and revocations.
+    pub fn progress(&self) -> Vec<ProxyProgress> {
+        let nodes = &self.0.borrow().nodes;
+        nodes
+            .iter()
+            .map(|(name, entry)| entry.status.progress(name))
+            .collect()
     }
 
     /// The number of connected Envoys, and of those whose configuration has been outdated for at
@@ -246,6 +303,13 @@ impl StreamStatus {
     pub fn report_certificate(&self, kind: CertificateKind, lifetime: Option<Lifetime>) {
         self.modify(|status| {
             status.certificate = lifetime.map(|lifetime| (kind, lifetime));
+            false
+        });
+    }
+
+    pub(crate) fn report_connections(&self, connections: ConnectionStatus) {
+        self.modify(|status| {
+            status.connections = Some(connections);
             false
         });
     }

@@ -21,6 +21,7 @@ use federation_model::AppProtocol;
 use self::cluster::Path;
 use super::{ingress, telemetry};
 use crate::common::tls;
+use crate::open_connections::calls::ACTIVE_SEPARATOR;
 use crate::resource::{Resource, ResourceSet};
 
 /// The kind of Envoy that uses a cluster.
@@ -160,6 +161,9 @@ fn of_backend(name: String, backend: &Backend, proxy: ClientKind) -> Cluster {
         Domain::Cluster => format!("local/{}", id.port),
         Domain::External => format!("external/{}:{}", id.host().replace('.', "_"), id.port.port),
     };
+    if let Some(active) = &port.active {
+        cluster.alt_stat_name += &format!("{ACTIVE_SEPARATOR}{}", active.cluster);
+    }
 
     if proxy != ClientKind::WithoutMesh {
         cluster.metadata = Some(telemetry::service_metadata(&id.host()));

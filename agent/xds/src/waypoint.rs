@@ -4,7 +4,7 @@
 mod pod;
 mod routing;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use agent_envoy_api::envoy::config::listener::v3::{FilterChain, Listener};
@@ -147,6 +147,11 @@ impl WaypointBuilder {
             .flat_map(|(_, filters)| ByName::clone(filters))
             .collect()
     }
+}
+
+/// The names of the chains that route requests. Each can lead to any service.
+pub(crate) fn routing_chains(waypoint: &Waypoint) -> BTreeSet<String> {
+    routing::chains(waypoint).map(|(_, it)| it.name).collect()
 }
 
 /// The backends of routes and authorizers, by the names of their clusters.

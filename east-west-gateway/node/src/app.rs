@@ -64,6 +64,7 @@ pub(crate) async fn start(settings: Config, process: &Process) -> Result<(), Fai
         settings,
         config: watch::Sender::default(),
         without_endpoints: watch::Sender::default(),
+        active_clusters: watch::Sender::default(),
         bundles: SharedBundles::default(),
         pods: watch::Sender::default(),
         report: watch::Sender::new(NodeReport {

@@ -18,12 +18,10 @@ use east_west_gateway_data_path::dial::{Credentials, DialError, FirstData, conne
 use east_west_gateway_data_path::health::HealthTracker;
 use east_west_gateway_data_path::standard_metrics::{CountedConnection, Reporter, SeriesKey};
 use east_west_gateway_route::RefusalReason;
-use federation_kit::channel::wait_until;
 use federation_kit::netns::Network;
-use federation_model::ServiceId;
 use federation_model::traffic::TrafficKey;
+use federation_model::{ClusterId, ServiceId};
 use federation_trust::verify::VerifiedPeer;
-use futures::future::OptionFuture;
 use socket2::SockRef;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, watch};
@@ -79,8 +77,8 @@ pub(crate) struct Connection<'a> {
     pub(crate) peer: Option<VerifiedPeer>,
     /// `None` for an outbound connection.
     pub(crate) inbound: Option<Inbound>,
-    /// See [`agent_ambient::Route::is_active`].
-    pub(crate) is_to_active_export: bool,
+    /// The cluster that serves an outbound connection to a service.
+    pub(crate) server_cluster: Option<ClusterId>,
 }
 
 impl PodProxy {
@@ -126,7 +124,7 @@ impl<'a> Connection<'a> {
             service: None,
             peer: None,
             inbound: None,
-            is_to_active_export: false,
+            server_cluster: None,
         }
     }
 
@@ -203,13 +201,13 @@ impl<'a> Connection<'a> {
         let mut copy = pin!(copy);
         let mut changes = self.proxy.pod.access.subscribe();
         let mut was_allowed = false;
-        // Boxed, because few connections need it.
-        let mut demoted = self
-            .is_to_active_export
-            .then(|| Box::pin(self.wait_for_demotion()));
+        let mut promotions = self.proxy.node.active_clusters.subscribe();
 
         loop {
             self.authorize()?;
+            if self.is_to_standby() {
+                return Err("the cluster is no longer active".to_owned());
+            }
 
             // A denied client gets its responses from the waypoint, but must not keep a stream that
             // was allowed earlier.
@@ -221,20 +219,20 @@ impl<'a> Connection<'a> {
             tokio::select! {
                 result = &mut copy => return result.map_err(|error| error.to_string()),
                 () = self.proxy.ended.cancelled() => return Err("the pod or the proxy has ended".to_owned()),
-                Some(()) = OptionFuture::from(demoted.as_mut()) => return Err("the cluster is no longer active".to_owned()),
+                _ = promotions.changed() => {}
                 _ = changes.changed() => {}
             }
         }
     }
 
-    async fn wait_for_demotion(&self) {
+    fn is_to_standby(&self) -> bool {
         let (_, destination) = self.addresses;
-        wait_until(&mut self.proxy.node.config.subscribe(), |config| {
-            config
-                .route(&self.proxy.pod.name, destination)
-                .is_none_or(|route| !route.is_active)
-        })
-        .await;
+        let active_clusters = self.proxy.node.active_clusters.borrow();
+
+        match (&self.server_cluster, active_clusters.get(&destination)) {
+            (Some(cluster), Some(active)) => cluster != active,
+            _ => false,
+        }
     }
 
     fn denies_all_requests(&self) -> bool {

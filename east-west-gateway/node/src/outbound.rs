@@ -5,13 +5,15 @@ mod dialer;
 
 use std::sync::Arc;
 
+use agent_ambient::Route;
 use agent_inject::ambient::rules::TO_PEER;
 use east_west_gateway_data_path::detect::detect_http;
 use east_west_gateway_data_path::dial::FirstData;
 use east_west_gateway_data_path::prefixed::PrefixedIo;
 use east_west_gateway_route::{ClientKey, RefusalReason};
 use federation_kit::exit::chain;
-use federation_model::AppProtocol;
+use federation_model::{AppProtocol, ClusterId};
+use federation_trust::verify::VerifiedPeer;
 use tokio_util::either::Either;
 
 pub(crate) use self::dialer::{Dialer, STEP_TIMEOUT};
@@ -50,7 +52,6 @@ pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
         }
         Some(route) => {
             connection.service.clone_from(&route.service);
-            connection.is_to_active_export = route.is_active;
             let needs_detection = proxy.node.config.borrow().needs_detection(&route);
             let is_http = if needs_detection {
                 detect_http(&mut stream, &mut buffered).await
@@ -72,6 +73,9 @@ pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
 
             // Boxed, so that an open connection does not keep the memory of its attempts.
             let connected = Box::pin(dialer.connect(destination.port())).await;
+            if let Ok((_, peer)) = &connected {
+                connection.server_cluster = server_cluster(&proxy, &route, peer.as_ref());
+            }
             if let Err(Some(error)) = &connected {
                 refusals::suspect(
                     &proxy,
@@ -101,4 +105,15 @@ pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
             "the service has no ready endpoint",
         ),
     }
+}
+
+/// The peer can be a local waypoint, which forwards to the active cluster.
+fn server_cluster(
+    proxy: &PodProxy,
+    route: &Route,
+    peer: Option<&VerifiedPeer>,
+) -> Option<ClusterId> {
+    let access = proxy.pod.access.borrow();
+    let of_peer = access.federation.trust.cluster_of(peer.map(|it| &it.id));
+    route.port.active_cluster.as_ref().or(of_peer).cloned()
 }

@@ -10,6 +10,7 @@ use east_west_gateway_data_path::standard_metrics::StandardMetrics;
 use east_west_gateway_data_path::traffic::TrafficRecorder;
 use federation_kit::channel::send_if_changed;
 use federation_kit::tasks::Tasks;
+use federation_model::ClusterId;
 use federation_trust::{SharedBundles, SharedIdentity};
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::watch;
@@ -26,6 +27,8 @@ pub(crate) struct Node {
     pub(crate) config: watch::Sender<NodeConfig>,
     /// The destinations of the configuration that have no ready endpoint.
     pub(crate) without_endpoints: watch::Sender<BTreeSet<SocketAddr>>,
+    /// See [`NodeConfig::active_clusters`]. Open connections are checked again after each change.
+    pub(crate) active_clusters: watch::Sender<BTreeMap<SocketAddr, ClusterId>>,
     /// Updated before the pods learn of a new configuration.
     pub(crate) bundles: SharedBundles,
     /// By UID. A pod that leaves ambient mode keeps its entry for its open connections.
@@ -64,6 +67,7 @@ impl Node {
         };
 
         send_if_changed(&self.without_endpoints, config.without_endpoints());
+        send_if_changed(&self.active_clusters, config.active_clusters());
 
         self.pods.send_modify(|pods| {
             pods.retain(|uid, _| config.pods.contains_key(uid));

@@ -17,6 +17,7 @@ pub mod catalog;
 pub mod client;
 mod confirmation;
 mod diagnose;
+mod enforcement;
 pub mod failure;
 mod home;
 mod json;

@@ -20,6 +20,8 @@ use crate::output::{format_age, note};
 
 /// A lost region drops all packets, and must not delay the command for long.
 const TIMEOUT: Duration = Duration::from_secs(15);
+/// The same while the servers answer.
+const SHORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The agents that have answered. There is at least one.
 #[derive(Debug, Clone)]
@@ -90,6 +92,17 @@ impl AgentSource {
         Ok(sources)
     }
 
+    /// The effective views of those of [`Self::all`] that answer soon.
+    pub(crate) async fn read_all(connection: &ConnectionArgs) -> Result<Vec<Survivor>, Failure> {
+        let sources = Self::all(connection, None).await?;
+        let reads = sources
+            .iter()
+            .map(|source| timeout(SHORT_TIMEOUT, source.read(Page::Effective)));
+
+        let results = join_all(reads).await;
+        Ok(results.into_iter().flatten().flatten().collect())
+    }
+
     pub(crate) fn name(&self) -> String {
         match self {
             Self::Address(address) => address.to_string(),
@@ -143,7 +156,7 @@ impl AgentSource {
         }
     }
 
-    async fn get(&self, path: &str) -> Result<String, Failure> {
+    pub(crate) async fn get(&self, path: &str) -> Result<String, Failure> {
         match self {
             Self::Cluster(cluster) => cluster.agent_page(path).await,
             Self::Address(address) => {

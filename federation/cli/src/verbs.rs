@@ -73,7 +73,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Status => without_servers::status(&connection, output).await,
         Verb::Recover(arguments) => recover::run(&connection, &arguments, output).await,
         Verb::Gitops(command) => gitops::run(&connection, command, output).await,
-        Verb::Promote(arguments) => print(&promote::run(&connection, &arguments).await?, output),
+        Verb::Promote(arguments) => promote::run(&connection, &arguments).await?.finish(output),
         Verb::Install(arguments) => install::run(&connection, &arguments, output).await,
         Verb::Join(arguments) => join::run(&connection, &arguments, output).await,
         Verb::Upgrade(arguments) => upgrade::run(&connection, &arguments, output).await,

@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::revocation::Revoked;
+use crate::revocation::{Revoked, Serial};
 use crate::rotation::Progress;
 use crate::trust_domain::TrustDomain;
 
@@ -72,6 +72,14 @@ impl Bundle {
             revoked,
             federated: false,
         }
+    }
+
+    /// The serial numbers among its revocations.
+    pub fn revoked_serials(&self) -> impl Iterator<Item = &Serial> {
+        self.revoked.iter().filter_map(|revoked| match revoked {
+            Revoked::Certificate(serial) => Some(serial),
+            Revoked::Identity(_) => None,
+        })
     }
 }
 

@@ -1,5 +1,7 @@
 //! Revoked identities and certificates.
 
+mod holder;
+
 use std::fmt;
 use std::str::FromStr;
 
@@ -8,6 +10,8 @@ use serde::{Deserialize, Serialize};
 use crate::ids::ClusterId;
 use crate::spiffe_id::SpiffeId;
 use crate::trust_domain::TrustDomain;
+
+pub use self::holder::Holder;
 
 /// Maximum number of revocations in one trust domain. A CA rotation removes those of single
 /// certificates.
@@ -57,6 +61,11 @@ impl Serial {
             .get(zeros..)
             .filter(|number| number.len() <= MAX_SERIAL)?;
         Some(Self(number.into()))
+    }
+
+    /// The number in big-endian order.
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.0
     }
 }
 

@@ -2,6 +2,7 @@
 //! good.
 
 mod admission;
+mod enforcement;
 mod unpublished;
 mod without_servers;
 
@@ -24,6 +25,7 @@ use crate::trust_domain::TrustDomain;
 use crate::vip::Vip;
 
 pub use self::admission::{Admission, Source};
+pub use self::enforcement::{EnforcedBundle, Enforcement, ProxyProgress};
 pub use self::without_servers::{AgentView, ClusterRecord};
 
 /// All items that one cluster may see at one revision. Consecutive views share unchanged items.

@@ -6,6 +6,7 @@ use std::fmt;
 use std::time::Duration;
 
 use federation_model::bundle::CaCertificate;
+use federation_model::revocation::Holder;
 use federation_model::token::KeyHash;
 use federation_model::{Bundle, CaId, SpiffeId, TrustDomain};
 use rcgen::{
@@ -242,7 +243,8 @@ impl DomainCa {
         let mut params = CertificateParams::default();
         params.not_before = not_before;
         params.not_after = not_after;
-        params.serial_number = Some(random_serial());
+        let serial = Holder::new(self.key.pair().public_key_raw(), id).serial(rand::random());
+        params.serial_number = Some(SerialNumber::from_slice(serial.as_bytes()));
 
         // With an empty subject, the SPIFFE id is the only name, and the SAN is critical (RFC 5280
         // section 4.2.1.6).

@@ -107,6 +107,8 @@ pub fn start(lab: &Lab, cluster: &LabCluster, spec: EnvoySpec) -> anyhow::Result
 
     let options = [
         "--disable-hot-restart",
+        "--drain-time-s",
+        "5",
         "--concurrency",
         "1",
         "--log-level",

@@ -139,6 +139,6 @@ def test_promotion_moves_each_kind_of_client() -> None:
                     connections = [stack.enter_context(caller.during("hold", name)) for caller in POD_CALLERS]
                     promoted = json.loads(run("isthmus", "promote", f"{PLAIN}/primary", cluster, "-o", "json").stdout)
 
-                    assert promoted["unconfirmed"] == []
+                    assert promoted["unconfirmed"] == promoted["unverified"] == []
                     assert [one.result(timeout=60) for one in connections] == ["closed"] * len(connections)
                 wait_served(POD_CALLERS, name, cluster)

@@ -25,6 +25,7 @@ mod istio;
 mod istio_cases;
 mod jwks;
 mod pod_bootstrap;
+mod promotion;
 mod routing;
 mod sidecars;
 mod support;

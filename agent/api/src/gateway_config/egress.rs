@@ -49,6 +49,7 @@ impl TryFrom<wire::EgressListener> for (ServicePortId, EgressListener) {
                 connect_timeout,
                 sticky,
                 affinity_seconds: NonZeroU32::new(from.affinity_seconds),
+                active_cluster: field::optional("active_cluster", &from.active_cluster)?,
                 groups: groups.into(),
             },
         ))
@@ -122,6 +123,7 @@ impl From<(&ServicePortId, &EgressListener)> for wire::EgressListener {
             undeclared: listener.app == AppProtocol::Undeclared,
             sticky: listener.sticky,
             affinity_seconds: listener.affinity_seconds.map_or(0, NonZeroU32::get),
+            active_cluster: field::text_or_empty(listener.active_cluster.as_ref()),
             listen_port: listener.listen_port.map_or(0, |port| port.get().into()),
         }
     }

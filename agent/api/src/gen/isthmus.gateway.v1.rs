@@ -374,6 +374,9 @@ pub struct EgressListener {
     /// With `sticky`: how long a gateway remembers the target of an idle client; 0: not at all.
     #[prost(uint32, tag = "10")]
     pub affinity_seconds: u32,
+    /// Set if the service fails over manually. The gateway closes its connections to all other clusters.
+    #[prost(string, tag = "11")]
+    pub active_cluster: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TargetGroup {

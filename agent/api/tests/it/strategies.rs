@@ -142,6 +142,7 @@ fn egress_listener() -> impl Strategy<Value = EgressListener> {
                 vip,
                 listen_port,
                 app,
+                active_cluster: sticky.then(|| "west".parse().unwrap()),
                 connect_timeout,
                 sticky,
                 affinity_seconds: std::num::NonZeroU32::new(sticky.into()),

@@ -9,6 +9,7 @@ use federation_model::ClusterId;
 use federation_model::traffic::{ImportKey, TrafficStats};
 
 use super::values::{latencies, to_u32, to_u64};
+use crate::open_connections::calls::ACTIVE_SEPARATOR;
 
 /// Whether the cluster imports the service, and the target exists. Any pod can send statistics, and
 /// invented names would displace others.
@@ -159,10 +160,11 @@ fn part(connections: &TrafficStats, requests: u64, all: u64) -> TrafficStats {
     }
 }
 
-/// Splits `cluster.<namespace>/<name>_<port>.<statistic>`. Envoy replaces the colon before the
-/// port.
+/// Splits `cluster.<namespace>/<name>_<port>[@<active>].<statistic>`. Envoy replaces the colon
+/// before the port.
 pub(super) fn parse_name(name: &str) -> Option<(ServicePortId, &str)> {
     let (cluster, stat) = name.strip_prefix("cluster.")?.split_once('.')?;
+    let cluster = cluster.split(ACTIVE_SEPARATOR).next()?;
     let (service, port) = cluster.rsplit_once('_')?;
     Some((
         ServicePortId {

@@ -43,6 +43,15 @@ pub(crate) fn listener_name(ingress: &Ingress, number: NonZeroU16) -> String {
     )
 }
 
+pub(super) fn tls_chain_name(listener: &str, host: &Hostname, then: &TlsHost) -> String {
+    let prefix = if matches!(then, TlsHost::Mesh(_)) {
+        MESH_CHAIN
+    } else {
+        ""
+    };
+    format!("{prefix}{listener}/{host}")
+}
+
 /// All ports of a Gateway.
 pub(super) struct Ports<'a> {
     ingress: &'a Ingress,
@@ -174,17 +183,8 @@ impl<'a> Ports<'a> {
         (host, then): (&Hostname, &TlsHost),
         connection: TlsConnection<'_>,
     ) -> lds::FilterChain {
-        let prefix = if matches!(then, TlsHost::Mesh(_)) {
-            MESH_CHAIN
-        } else {
-            ""
-        };
-
-        let name = format!("{prefix}{listener}/{host}");
-        let routes = format!(
-            "{prefix}{listener}/{}",
-            connection.own.first().unwrap_or(host)
-        );
+        let name = tls_chain_name(listener, host, then);
+        let routes = tls_chain_name(listener, connection.own.first().unwrap_or(host), then);
 
         let (filters, transport_socket) = match then {
             TlsHost::Passthrough(targets) => (

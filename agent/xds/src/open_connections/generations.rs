@@ -1,6 +1,6 @@
 //! Closes the connections of a filter chain by changing the chain.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use agent_envoy_api::envoy::config::core::v3::TrafficDirection;
 use agent_envoy_api::envoy::config::listener::v3::Listener;
@@ -11,13 +11,13 @@ use crate::resource::{Resource, Resources};
 
 /// The filter state with the generation of a connection. The first generation has none.
 pub(super) const KEY: &str = "isthmus.generation";
-/// Stands for all filter chains.
+/// Stands for all filter chains of inbound listeners.
 pub(super) const ALL_CHAINS: &str = "*";
 /// Maximum number of entries. Envoy chooses the names that it reports.
 const MAX_CHAINS: usize = 1_024;
 
 /// How often the connections of each filter chain of one Envoy were closed, by the name of the
-/// chain.
+/// chain. An outbound chain without a name has that of its listener.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Generations(BTreeMap<String, u32>);
 
@@ -39,8 +39,14 @@ impl Generations {
         *generation = generation.wrapping_add(1);
     }
 
-    /// Marks the chains of inbound listeners. Their versions contain the generations, which the
-    /// next agent gets back from Envoy.
+    pub(super) fn advance_each(&mut self, chains: BTreeSet<String>) {
+        for chain in chains {
+            self.advance(&chain);
+        }
+    }
+
+    /// Marks the chains. The versions of their listeners contain the generations, which the next
+    /// agent gets back from Envoy.
     pub(crate) fn apply(&self, listeners: &mut Resources) {
         if !self.0.is_empty() {
             let marked = listeners.iter().map(|(name, listener)| {
@@ -55,18 +61,31 @@ impl Generations {
 
     fn mark(&self, listener: &Resource) -> Option<Resource> {
         let version = &listener.version;
-        let listener = Listener::decode(listener.body.value.as_slice()).ok();
-        let mut listener = listener
-            .filter(|listener| listener.traffic_direction() == TrafficDirection::Inbound)?;
+        let mut listener = Listener::decode(listener.body.value.as_slice()).ok()?;
+        let is_inbound = listener.traffic_direction() == TrafficDirection::Inbound;
         let mut suffix = String::new();
 
         for chain in &mut listener.filter_chains {
-            if let generation @ 1.. = self.get(&chain.name) {
+            let name = if is_inbound || !chain.name.is_empty() {
+                &chain.name
+            } else {
+                &listener.name
+            };
+            let generation = if is_inbound {
+                self.get(name)
+            } else {
+                self.0.get(name).copied().unwrap_or_default()
+            };
+
+            if generation > 0 {
                 chain
                     .filters
                     .insert(0, filter_state::on_accept(KEY, &generation.to_string()));
-                suffix += &format!(" {}={generation}", chain.name);
+                suffix += &format!(" {name}={generation}");
             }
+        }
+        if suffix.is_empty() {
+            return None;
         }
 
         let Resource { body, .. } = Resource::new(&listener);

@@ -8,6 +8,7 @@ use agent_envoy_api::io::prometheus::client::MetricFamily;
 use agent_policy::{Call, Connection, Sent};
 use federation_model::SpiffeId;
 
+use super::calls::{OpenCalls, is_positive};
 use super::generations;
 
 /// The scope, the name and the tag of the counter.
@@ -17,6 +18,11 @@ pub(crate) const NAME: [&str; 3] = ["isthmus_inbound", "open_intervals", "client
 pub(crate) const INTERVAL: Duration = Duration::from_secs(4);
 /// Maximum number of different clients and ports.
 pub(crate) const MAX_SERIES: u32 = 4_096;
+/// The gauges of the filter chains and listeners whose connections Envoy is about to close.
+const DRAINING: [&[u8]; 2] = [
+    b"listener_manager.total_filter_chains_draining",
+    b"listener_manager.total_listeners_draining",
+];
 
 /// The value of the tag. The client chooses the SNI, so it comes last.
 pub(crate) fn format(is_http: bool, identity: &str) -> String {
@@ -36,6 +42,9 @@ pub(crate) struct Report {
     pub(super) connections: Vec<OpenConnection>,
     /// Whether there can be others.
     pub(super) is_truncated: bool,
+    /// Those of its own clients that are open now.
+    pub(super) calls: Vec<OpenCalls>,
+    pub(super) is_draining: bool,
 }
 
 impl Report {
@@ -56,6 +65,10 @@ impl Report {
                 .filter_map(|(tag, _)| OpenConnection::parse(&String::from_utf8_lossy(tag)))
                 .collect(),
             is_truncated: series.count() >= MAX_SERIES as usize,
+            calls: metrics.iter().filter_map(OpenCalls::read).collect(),
+            is_draining: metrics
+                .iter()
+                .any(|it| is_positive(it) && DRAINING.contains(&it.name())),
         }
     }
 }

@@ -275,8 +275,8 @@ pub(super) fn tcp_chain(base: &str, timeouts: TcpTimeouts) -> lds::FilterChain {
     };
 
     // Envoy closes the connections of a chain that is removed.
-    if let Some(service) = timeouts.while_active {
-        name += &format!("_active_{:x}", service.0);
+    if let Some(key) = timeouts.while_active {
+        name += &format!("_active_{key:x}");
     }
     chain(&name, filters.collect())
 }

@@ -6,12 +6,14 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use agent_data_plane::sidecars::OutboundTrafficPolicy;
 use agent_envoy_api::envoy::config::listener::v3::FilterChain;
-use agent_ir::{ClientView, EgressScope, ExternalPort, Ir};
+use agent_ir::{ClientView, EgressScope, ExternalPort, Ir, Proxy};
 use agent_policy::{Hostname, Resolution, TcpTimeouts};
 use federation_model::AppProtocol;
 
 use super::destination::{ChainSelection, HTTP, IMPORTED_TCP, TCP, Unknown};
 use super::{capture, external, timeouts};
+use crate::open_connections::calls::CalledPort;
+use crate::open_connections::chains::PortChains;
 
 const ALL_ADDRESSES: [(IpAddr, u8); 2] = [
     (IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0),
@@ -170,6 +172,36 @@ fn select(
         AppProtocol::Undeclared if spans_clusters => ChainSelection::Detected(tcp(IMPORTED_TCP)),
         AppProtocol::Undeclared => ChainSelection::Detected(tcp(TCP)),
     }
+}
+
+/// The chains of a sidecar for a port. A promotion replaces its own chain by itself.
+pub(crate) fn port_chains(proxy: Proxy<'_>, called: &CalledPort) -> PortChains {
+    let catalog = &proxy.ir.catalog;
+    let mut ids = catalog.ports_of(&called.port.service);
+    let id = ids.find(|id| id.domain == called.domain && id.port == called.port);
+    let entry = catalog.get(called.domain, &called.port.service);
+    let app = entry.and_then(|entry| entry.tcp.get(&called.port.port));
+    let (Some(id), Some(entry), Some(&app)) = (id, entry, app) else {
+        return PortChains::default();
+    };
+
+    let name = |timeouts| match select(app, entry.spans_clusters, timeouts, &mut Unknown::default())
+    {
+        ChainSelection::Declared(name) | ChainSelection::Detected(name) => name.into_owned(),
+    };
+    let timeouts = timeouts::of_port(proxy.view(), &id);
+    let earlier = TcpTimeouts {
+        while_active: None,
+        ..timeouts
+    };
+
+    let mut chains = PortChains::default();
+    chains.earlier.insert(name(earlier));
+    chains.others.insert(name(timeouts));
+    if app == AppProtocol::Undeclared {
+        chains.others.insert(HTTP.to_owned());
+    }
+    chains
 }
 
 /// `None` if the default chain has the same effect. Connections for other hosts on the same port

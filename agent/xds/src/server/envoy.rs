@@ -5,6 +5,7 @@ use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Instant;
 
 use agent_ir::{Ir, Role};
 use agent_policy::Verdict;
@@ -130,10 +131,13 @@ impl Envoy {
         if ir.has_mesh {
             self.enforce_checks(ir, &mut snapshot);
             self.state.customize(ir, &mut snapshot);
-            self.connections
-                .generations
-                .apply(snapshot.resources_mut(ResourceType::Listener));
         }
+
+        self.connections
+            .follow(ir, &self.state.node, Instant::now());
+        self.connections
+            .generations
+            .apply(snapshot.resources_mut(ResourceType::Listener));
 
         snapshot
     }

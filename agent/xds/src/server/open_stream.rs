@@ -15,7 +15,7 @@ use crate::rejection::{self, Rejection, Reporter};
 use crate::resource::{ResourceType, Snapshot};
 use crate::security::is_check;
 use crate::session::{Acknowledgement, Outcome, Session};
-use crate::status::{Progress, StreamStatus};
+use crate::status::{ConnectionStatus, Progress, StreamStatus};
 
 pub(super) struct OpenStream<S: Session> {
     pub(super) feed: MeshReceiver,
@@ -45,6 +45,7 @@ impl<S: Session> OpenStream<S> {
         status: StreamStatus,
         request: S::Request,
     ) -> Self {
+        status.report_connections(ConnectionStatus::new(Instant::now()));
         envoy.observe::<S>(&request);
         let snapshot = Arc::new(envoy.snapshot(server, &current.ir));
         envoy.record_used(
@@ -109,6 +110,17 @@ impl<S: Session> OpenStream<S> {
         );
     }
 
+    /// Handles a report of the open connections.
+    pub(super) fn check_report(&mut self, server: &XdsServer) {
+        let node = &self.envoy.state.node;
+        let checked = self.envoy.connections.check_report(node, Instant::now());
+
+        self.status.report_connections(checked.status);
+        if checked.needs_update {
+            self.update(server, false);
+        }
+    }
+
     /// Queues responses, and records what Envoy acknowledged.
     pub(super) fn handle_outcome(&mut self, server: &XdsServer, outcome: Outcome<S::Response>) {
         self.queue.extend(outcome.responses);
@@ -143,6 +155,9 @@ impl<S: Session> OpenStream<S> {
             && !is_fail_closed
             && !has_new_listeners;
 
+        if is_applied {
+            self.envoy.connections.record_applied(self.sequence);
+        }
         if is_applied && let Some(since) = self.pending_since.take() {
             server.metrics.record_applied(since.elapsed());
         }

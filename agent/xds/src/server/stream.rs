@@ -86,7 +86,7 @@ impl<S: Session> AdsStream<S> {
                         changed.ok()?;
                         open.update(&self.server, false);
                     }
-                    () = open.envoy.connections.reported() => open.update(&self.server, false),
+                    () = open.envoy.connections.reported() => open.check_report(&self.server),
                     Some(Ok(())) = OptionFuture::from(open.envoy.used.as_mut().map(|(_, names)| names.changed())) => {
                         open.update(&self.server, false);
                     }

@@ -8,8 +8,8 @@ use agent_envoy_api::envoy::config::core::v3::TrafficDirection;
 use agent_envoy_api::envoy::config::listener::v3 as lds;
 use agent_envoy_api::envoy::config::route::v3 as rds;
 use agent_envoy_api::envoy::extensions::filters::network::http_connection_manager::v3 as hcm;
-use agent_ir::PortEndpoints;
-use agent_policy::HashKey;
+use agent_ir::{PortEndpoints, Proxy};
+use agent_policy::{Domain, HashKey};
 use federation_model::{AppProtocol, ServiceId};
 use rds::route_action::ClusterSpecifier;
 
@@ -18,6 +18,8 @@ use crate::common::listener::{chain, filter, single_chain, tcp_proxy};
 use crate::http;
 use crate::http::route::forward_all;
 use crate::http::rules;
+use crate::open_connections::calls::CalledPort;
+use crate::open_connections::chains::PortChains;
 
 /// The imported ports without their endpoints.
 pub(super) type Ports = BTreeMap<ServicePortId, PortEndpoints>;
@@ -72,7 +74,7 @@ pub(super) fn tcp_listeners(
             .chain([tcp_proxy(&id.envoy_cluster(), port.sticky)])
             .collect();
 
-        let name = format!("{vip}_{}", id.port);
+        let name = tcp_listener_name(vip, id);
         let listen = SocketAddr::new(vip, id.port.get());
         let listener = single_chain(name, listen, TrafficDirection::Outbound, chain("", filters));
         lds::Listener {
@@ -82,6 +84,30 @@ pub(super) fn tcp_listeners(
     };
 
     port.vip.iter().map(listener).collect()
+}
+
+fn tcp_listener_name(vip: IpAddr, id: &ServicePortId) -> String {
+    format!("{vip}_{}", id.port)
+}
+
+/// The listeners for a port. Only HTTP routes lead to a local service.
+pub(crate) fn port_chains(proxy: Proxy<'_>, called: &CalledPort) -> PortChains {
+    let mut chains = PortChains::default();
+    let Some(port) = called.endpoints(proxy) else {
+        return chains;
+    };
+
+    if port.app != AppProtocol::Tcp {
+        chains.others.insert(OUTBOUND_HTTP.to_owned());
+    }
+    if called.domain == Domain::Clusterset {
+        let names = port
+            .vip
+            .iter()
+            .map(|vip| tcp_listener_name(*vip, &called.port));
+        chains.own.extend(names);
+    }
+    chains
 }
 
 /// One virtual host per imported port that may serve HTTP, with the domains `<host>:<port>` and

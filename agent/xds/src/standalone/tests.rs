@@ -163,6 +163,7 @@ fn echo(id: &ServicePortId) -> PortEndpoints {
         connect_timeout: DEFAULT_CONNECT_TIMEOUT,
         sticky: false,
         affinity_seconds: None,
+        active: None,
         app: AppProtocol::Http2,
         priorities: vec![
             group(vec![
@@ -191,6 +192,7 @@ pub(crate) fn config() -> Clusterset {
         connect_timeout: DEFAULT_CONNECT_TIMEOUT,
         sticky: true,
         affinity_seconds: None,
+        active: None,
         app,
         priorities: vec![Priority {
             endpoints: vec![target(address, "east", Via::Plain)],

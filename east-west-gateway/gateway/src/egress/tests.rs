@@ -27,6 +27,7 @@ fn applied(version: &str, imports: &[(&str, u16)]) -> Arc<AppliedConfig> {
             connect_timeout: DEFAULT_CONNECT_TIMEOUT,
             sticky: false,
             affinity_seconds: None,
+            active_cluster: None,
             groups: Arc::new(vec![TargetGroup {
                 targets: vec![Target {
                     address: "127.0.0.1:1".parse().unwrap(),

@@ -75,7 +75,7 @@ pub enum CloseReason {
     /// The gateway shuts down, and the drain deadline has passed.
     Draining,
     /// An operator has drained the local endpoint, with the option to close the remaining
-    /// connections.
+    /// connections, or has promoted another cluster.
     Drained,
 }
 
@@ -144,10 +144,18 @@ impl ConnectionKind {
                 check_relayed(&applied.config, target).map_err(CloseReason::NoLongerAllowed)
             }
             Self::Outbound { port, server } => {
-                if !applied.config.egress.contains_key(port) {
+                let Some(import) = applied.config.egress.get(port) else {
                     return Err(CloseReason::NoLongerImported);
+                };
+                let server = server.as_deref();
+                server.map_or(Ok(()), check_peer)?;
+
+                // The old primary may not have learned of the promotion.
+                let cluster = applied.config.trust.cluster_of(server.map(|it| &it.id));
+                match &import.active_cluster {
+                    Some(active) if Some(active) != cluster => Err(CloseReason::Drained),
+                    _ => Ok(()),
                 }
-                server.as_deref().map_or(Ok(()), check_peer)
             }
             Self::Datagrams(session) => {
                 session.peer.as_ref().map_or(Ok(()), check_peer)?;

@@ -83,6 +83,7 @@ fn applied(change: impl FnOnce(&mut GatewayConfig)) -> Arc<AppliedConfig> {
         app: AppProtocol::Tcp,
         sticky: false,
         affinity_seconds: None,
+        active_cluster: None,
         groups: Default::default(),
     };
 
@@ -121,6 +122,22 @@ fn outbound() -> ConnectionKind {
         port: target(),
         server: Some(gateway("east.lab").into()),
     }
+}
+
+#[tokio::test]
+async fn promotion_closes_the_connections_to_a_remote_old_primary() {
+    let tracker = ConnectionTracker::default();
+    let promote = |cluster: &str| {
+        apply(&tracker, |config| {
+            let import = config.egress.get_mut(&target()).unwrap();
+            import.active_cluster = cluster.parse().ok();
+        })
+    };
+
+    let mut to_east = tracker.register(outbound()).unwrap();
+    assert_eq!(promote("east"), 0);
+    assert_eq!(promote("south"), 1);
+    assert_eq!(to_east.closed().await, CloseReason::Drained);
 }
 
 #[tokio::test]

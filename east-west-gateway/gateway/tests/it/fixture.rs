@@ -134,6 +134,7 @@ pub(crate) fn outbound(vip: IpAddr, groups: Vec<Vec<Target>>) -> EgressListener 
         app: AppProtocol::Tcp,
         sticky: false,
         affinity_seconds: None,
+        active_cluster: None,
         groups: groups.into(),
     }
 }

@@ -29,6 +29,7 @@ fn listener(groups: &[&[(u16, u32)]]) -> EgressListener {
         connect_timeout: DEFAULT_CONNECT_TIMEOUT,
         sticky: false,
         affinity_seconds: None,
+        active_cluster: None,
         app: AppProtocol::Tcp,
         groups: groups.iter().map(group).collect::<Vec<_>>().into(),
     }

@@ -24,7 +24,9 @@ Examples:
 const PROMOTE_EXAMPLES: &str = "\
 Examples:
   isthmus promote shop/db west
-  isthmus promote shop/db west --context gke_shop_us_west";
+  isthmus promote shop/db west --context gke_shop_us_west
+
+Exit code 1 after the result: a reachable cluster can still have connections to the old primary.";
 
 /// Arguments of `recover`.
 #[derive(Debug, Clone, PartialEq, Eq, clap::Args)]
@@ -82,7 +84,8 @@ pub struct PromoteArgs {
     /// Continue although it has no ready endpoint, or is fenced.
     #[arg(long)]
     pub force: bool,
-    /// Maximum time to wait until its agent has applied the change.
+    /// Maximum time to wait until its agent has applied the change, and again until the connections
+    /// to the old primary are closed.
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = parse_seconds)]
     pub timeout: u64,
 }

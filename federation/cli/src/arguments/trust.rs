@@ -65,7 +65,12 @@ Examples:
   isthmus trust revoke 4f:0a:33:91 --trust-domain east.lab
   isthmus trust revoke spiffe://lab/isthmus/admin/ann        # an administrator
   isthmus trust revoke 5c:71:09:e2 --trust-domain lab        # the intermediate CA of a server
-  isthmus trust revoke spiffe://east.lab/ns/demo/sa/echo --lift";
+  isthmus trust revoke spiffe://east.lab/ns/demo/sa/echo --lift
+
+A serial number from the CA of a cluster also rotates that CA. The serial number of an agent also
+revokes that agent.
+
+Exit code 1 after the result: a reachable cluster can still have such connections.";
 
 const CLUSTERS_EXAMPLES: &str = "\
 Examples:

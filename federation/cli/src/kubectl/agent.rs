@@ -100,17 +100,30 @@ impl Cluster {
     /// Requests a page of one replica of its agent.
     pub(crate) async fn agent_page(&self, path: &str) -> Result<String, Failure> {
         let pods = usable_pods(&self.run(LIST_PODS).await?);
-        let pod = pods.first().ok_or_else(|| {
-            Failure::new(
-                Kind::NotFound,
-                format!("no agent runs in the namespace {}", self.namespace),
-            )
-        })?;
+        let pod = pods.first().ok_or_else(|| self.no_agent())?;
 
-        Pages::open(pod, self.forward(pod, AGENT_PORT))
-            .await?
-            .get(path)
-            .await
+        self.agent_replica(pod).await?.get(path).await
+    }
+
+    /// The pages of each replica of its agent. There is at least one.
+    pub(crate) async fn agent_replicas(&self) -> Result<Vec<Pages>, Failure> {
+        let pods = usable_pods(&self.run(LIST_PODS).await?);
+        if pods.is_empty() {
+            return Err(self.no_agent());
+        }
+
+        try_join_all(pods.iter().map(|pod| self.agent_replica(pod))).await
+    }
+
+    async fn agent_replica(&self, pod: &str) -> Result<Pages, Failure> {
+        Pages::open(pod, self.forward(pod, AGENT_PORT)).await
+    }
+
+    fn no_agent(&self) -> Failure {
+        Failure::new(
+            Kind::NotFound,
+            format!("no agent runs in the namespace {}", self.namespace),
+        )
     }
 }
 

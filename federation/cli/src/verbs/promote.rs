@@ -3,6 +3,7 @@
 mod witnesses;
 
 use std::io::{IsTerminal, stdin};
+use std::time::Duration;
 
 use federation_model::ClusterId;
 use federation_model::active_cluster::ActiveCluster;
@@ -11,6 +12,7 @@ use serde::Serialize;
 use self::witnesses::Witnesses;
 use crate::arguments::{ConnectionArgs, PromoteArgs};
 use crate::confirmation::Confirmation;
+use crate::enforcement::{Change, Enforced, Search};
 use crate::failure::{Failure, Kind};
 use crate::home::Home;
 use crate::kubectl::Cluster;
@@ -31,7 +33,7 @@ pub(super) struct Promoted {
 pub(super) async fn run(
     connection: &ConnectionArgs,
     arguments: &PromoteArgs,
-) -> Result<Confirmation<Promoted>, Failure> {
+) -> Result<Enforced<Promoted>, Failure> {
     let PromoteArgs {
         service, cluster, ..
     } = arguments;
@@ -72,15 +74,26 @@ pub(super) async fn run(
         }
     }
 
-    Ok(Confirmation {
+    let confirmation = Confirmation {
         unconfirmed: witnesses.unconfirmed(service, &claim).await,
         change: Promoted {
             service: service.to_string(),
-            cluster: claim.cluster,
+            cluster: cluster.clone(),
             term: claim.term,
-            previous: previous.cluster,
+            previous: previous.cluster.clone(),
         },
-    })
+    };
+    let search = Search {
+        change: Change::Promotion {
+            service,
+            claim: &claim,
+            previous: &previous.cluster,
+        },
+        clusters: &witnesses.clusters(),
+        agents: witnesses.agents(),
+        timeout: Duration::from_secs(arguments.timeout),
+    };
+    Ok(Enforced::wait(confirmation, search).await)
 }
 
 fn annotation(claim: &ActiveCluster) -> String {

@@ -10,7 +10,6 @@ pub mod status;
 
 use crate::arguments::{ConnectionArgs, Format, TrustCommand};
 use crate::client::Client;
-use crate::confirmation::Confirmation;
 use crate::failure::Failure;
 use crate::output::print;
 
@@ -72,13 +71,12 @@ pub async fn run(
             trust_domain,
             lift,
         } => {
-            let client = connect().await?;
-            let revocation = revoke::revoke(&client, &what, trust_domain.as_ref(), lift).await?;
-            let revision = revocation.revision;
-            print(
-                &Confirmation::wait(&client, revocation, revision).await?,
-                output,
-            )
+            let target = revoke::Target::new(what, trust_domain)?;
+            if lift {
+                print(&revoke::lift(&connect().await?, &target).await?, output)
+            } else {
+                revoke::revoke(connection, &target, output).await
+            }
         }
     }
 }

@@ -55,6 +55,7 @@ pub(crate) async fn isthmus(directory: &Path, server: SocketAddr) -> anyhow::Res
         connect_timeout: DEFAULT_CONNECT_TIMEOUT,
         sticky: false,
         affinity_seconds: None,
+        active_cluster: None,
         groups: Arc::new(vec![TargetGroup {
             targets: vec![target],
         }]),

@@ -213,7 +213,7 @@ impl Agent {
         // The admin endpoint is last, because it shows all other parts.
         let (failover_inputs, failover_inputs_seen) = watch::channel(Arc::default());
         registry.register_collector(Box::new(ExportedPortCollector {
-            config: data_plane_seen,
+            config: data_plane_seen.clone(),
             failover_inputs: failover_inputs_seen.clone(),
         }));
         let link_traffic = local_api.probes().traffic().clone();
@@ -250,6 +250,7 @@ impl Agent {
             gateways: local_api.gateways(),
             gateway_hosts: gateway_hosts.subscribe(),
             xds: local_api.xds_status(),
+            data_plane: data_plane_seen,
             ir: mesh.ir,
             kubernetes: kubernetes.as_ref().map(KubernetesTasks::status),
             replica: replicas.as_ref().map(ReplicaTasks::status),
@@ -264,6 +265,7 @@ impl Agent {
             .metrics(registry)
             .config(config.text.clone())
             .json("/status", page(StatusPage::render))
+            .json("/enforcement", page(StatusPage::render_enforcement))
             .json("/view", page(StatusPage::render_view))
             .json("/view/stored", page(StatusPage::render_stored_view))
             .merge(diagnostic_pages);

@@ -4,9 +4,12 @@
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use agent_inject::options::CLIENT_ADDRESS;
+use agent_testkit::clusterset::{egress, plain_target, port};
 use federation_model::testing::parse;
+use federation_model::{ActiveCluster, AppProtocol};
 use federation_testkit::{DEADLINE, eventually, within_deadline};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -74,6 +77,49 @@ async fn reply(client: &Host, address: &str) -> Option<String> {
 async fn wait_for_reply(client: &Host, address: &str, expected: &str) {
     let is_expected = async || reply(client, address).await.as_deref() == Some(expected);
     eventually(DEADLINE, is_expected).await.expect(expected);
+}
+
+#[test]
+fn promotion_closes_a_connection_from_before_the_annotation() {
+    const IMPORT: &str = "10.96.0.3:80";
+
+    isolated(async |mut mesh| {
+        let listener = listen(&mesh.outsider, PLAIN_SERVER);
+        tokio::spawn(async move {
+            while let Ok((mut stream, _)) = listener.accept().await {
+                tokio::spawn(async move {
+                    let (mut reader, mut writer) = stream.split();
+                    tokio::io::copy(&mut reader, &mut writer).await
+                });
+            }
+        });
+        let echoes = async |stream: &mut TcpStream| {
+            stream.write_u8(1).await.is_ok() && within_deadline(stream.read_u8()).await.is_ok()
+        };
+
+        let mut import = egress(
+            "10.96.0.3",
+            AppProtocol::Tcp,
+            [vec![plain_target(parse(PLAIN_SERVER))]],
+        );
+        mesh.federation
+            .imports
+            .insert(port("demo/db", 80), import.clone());
+        mesh.apply([]);
+        let connect = async || {
+            let mut stream = handshake(&mesh.db, IMPORT).await.ok()?;
+            echoes(&mut stream).await.then_some(stream)
+        };
+        let mut old = eventually(DEADLINE, connect).await.unwrap();
+
+        Arc::make_mut(&mut import).port.active = Some(ActiveCluster {
+            term: 1,
+            cluster: parse("west"),
+        });
+        mesh.federation.imports.insert(port("demo/db", 80), import);
+        mesh.apply([]);
+        assert!(within_deadline(old.read_u8()).await.is_err());
+    });
 }
 
 #[test]

@@ -2,7 +2,6 @@
 //! promotion: after a restore, or if the promoted cluster is cut off.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use federation_model::view::AgentView;
 use federation_model::{ActiveCluster, ClusterId, FederationView, ServiceId, UnixMillis};
@@ -14,10 +13,7 @@ use crate::catalog::CatalogView;
 use crate::client::Client;
 use crate::confirmation::{CONFIRMATION_TIMEOUT, POLL_INTERVAL, unconfirmed_clusters};
 use crate::failure::Failure;
-use crate::survivors::{AgentSource, Page, Reading, Survivor};
-
-/// How long a lost region may delay a promotion while the servers answer.
-const AGENT_TIMEOUT: Duration = Duration::from_secs(5);
+use crate::survivors::{AgentSource, Reading, Survivor};
 
 pub(super) struct Witnesses {
     /// From the servers, or else combined from the agents.
@@ -36,25 +32,22 @@ impl Witnesses {
                 client: None,
                 agents: survivors.iter().cloned().collect(),
             }),
-            Reading::Servers((client, catalog)) => {
-                let sources = AgentSource::all(connection, None).await?;
-                let reads = sources
-                    .iter()
-                    .map(|source| timeout(AGENT_TIMEOUT, source.read(Page::Effective)));
-                let agents = join_all(reads)
-                    .await
-                    .into_iter()
-                    .flatten()
-                    .flatten()
-                    .collect();
-
-                Ok(Self {
-                    catalog,
-                    client: Some(client),
-                    agents,
-                })
-            }
+            Reading::Servers((client, catalog)) => Ok(Self {
+                catalog,
+                client: Some(client),
+                agents: AgentSource::read_all(connection).await?,
+            }),
         }
+    }
+
+    pub(super) fn agents(&self) -> &[Survivor] {
+        &self.agents
+    }
+
+    pub(super) fn clusters(&self) -> BTreeSet<ClusterId> {
+        self.views()
+            .flat_map(|view| view.clusters.keys().cloned())
+            .collect()
     }
 
     pub(super) fn agent(&self, cluster: &ClusterId) -> Option<&Survivor> {
@@ -114,10 +107,7 @@ impl Witnesses {
         service: &ServiceId,
         claim: &ActiveCluster,
     ) -> BTreeSet<ClusterId> {
-        let mut unconfirmed: BTreeSet<_> = self
-            .views()
-            .flat_map(|view| view.clusters.keys().cloned())
-            .collect();
+        let mut unconfirmed = self.clusters();
 
         let checks = self
             .agents

@@ -4,6 +4,7 @@
 mod decisions;
 mod histories;
 mod manual_failover;
+mod serial_numbers;
 mod survivors;
 
 use std::sync::Arc;

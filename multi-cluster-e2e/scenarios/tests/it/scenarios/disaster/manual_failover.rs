@@ -137,6 +137,48 @@ async fn standby_refuses_a_client_that_has_missed_the_promotion() -> anyhow::Res
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn gateway_of_a_client_leaves_an_old_primary_that_has_missed_the_promotion()
+-> anyhow::Result<()> {
+    let lab = start_database().await?;
+    let vip = lab.dig("south", HOST, "A").await?.addresses()[0];
+    let mut old = TcpStream::connect((vip, 8080)).await?;
+    old.write_all(b"GET / HTTP/1.1\r\nhost: whoami\r\n\r\n")
+        .await?;
+    old.read_u8().await?;
+
+    lab.stop("east-agent", true).await?;
+    promote(&lab, "west").await?;
+    let _closed = timeout(TIMEOUT, old.read_to_end(&mut Vec::new())).await?;
+
+    stop_lab(&lab).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn promotion_fails_until_each_gateway_has_applied_it() -> anyhow::Result<()> {
+    let lab = start_database().await?;
+    lab.pause("south-gateway").await?;
+    promote(&lab, "west").await?;
+
+    let agents = agents(&lab, &["east", "south", "west"])?;
+    let repeat = ["promote", "demo/whoami", "west", &agents];
+    retry("the failure", async || {
+        let failed = run_isthmus(&lab, &[&repeat[..], &["--timeout=1s"]].concat()).await?;
+        ensure!(
+            failed.code == Some(1) && failed.stderr.contains("in south, these proxies"),
+            "{failed}"
+        );
+        Ok(())
+    })
+    .await?;
+
+    lab.resume("south-gateway").await?;
+    let repeated = succeed(&lab, &repeat).await?;
+    assert!(!repeated.stdout.contains("not checked"), "{repeated}");
+
+    stop_lab(&lab).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn restarts_without_servers_do_not_bring_the_old_primary_back() -> anyhow::Result<()> {
     let lab = start_database().await?;
     for process in ["server-1", "east-agent", "east-gateway"] {
