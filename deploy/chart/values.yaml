@@ -61,8 +61,8 @@ imports:
   addresses: auto
   # With clusterIP: whether imports that have a VIP keep it, for clients that have cached it.
   keepVips: true
-  # Whether local clients connect directly to the local pods of all exports. Otherwise, only if a NetworkPolicy can select the pods.
-  # Set it if you use the policies of a CNI, such as CiliumNetworkPolicy.
+  # Whether local clients connect directly to the local pods of all exports. Otherwise, only if a NetworkPolicy can select the pods,
+  # or while the cluster has a policy of a CNI, such as a CiliumNetworkPolicy.
   direct: false
   # Whether pods without a proxy follow the trafficDistribution of an import. auto: true for a new installation, and false after an upgrade
   # or with compatibilityVersion.

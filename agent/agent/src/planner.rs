@@ -5,6 +5,7 @@
 //! before the local plan is computed, because they take longer to reach other clusters.
 
 pub(crate) mod capabilities;
+mod client_access;
 mod effective_view;
 mod export_inputs;
 mod exports;
@@ -42,6 +43,7 @@ use crate::peer_health::PeerHealthTracker;
 use crate::replicas::leadership::Leadership;
 use crate::source::SourceState;
 
+pub(crate) use client_access::{ClientAccessTracker, FilterSupport, PolicyPaths, is_direct};
 pub(crate) use effective_view::ViewTracker;
 pub(crate) use exports::Exports;
 pub(crate) use kubernetes::{ImportedPorts, KubernetesOutputs, KubernetesPlanner};
@@ -72,6 +74,7 @@ pub(crate) struct Planner {
     pub(crate) budget: ImportBudget,
     pub(crate) imports: ImportPlanner,
     pub(crate) mesh: MeshPlanner,
+    pub(crate) client_access: ClientAccessTracker,
     /// Set on Kubernetes only.
     pub(crate) kubernetes: Option<KubernetesPlanner>,
 
@@ -143,7 +146,10 @@ impl Planner {
 
             self.metrics.source_changed(&source);
 
-            if self.update_settings(&source, &local, publishes).await {
+            if self
+                .update_settings(&source, &view, &local, publishes)
+                .await
+            {
                 last.inputs = None;
             }
 
@@ -205,6 +211,7 @@ impl Planner {
         tokio::select! {
             Ok(()) = self.source.changed() => {}
             () = self.mesh.changed() => {}
+            () = self.client_access.changed() => {}
             Ok(()) = self.view.changed() => {}
             Ok(()) = self.trust.changed() => {}
             () = self.peer_health.changed(deadline) => {}
@@ -237,6 +244,7 @@ impl Planner {
     async fn update_settings(
         &mut self,
         source: &SourceState,
+        view: &FederationView,
         local: &LocalView,
         publishes: bool,
     ) -> bool {
@@ -244,7 +252,7 @@ impl Planner {
             .kubernetes
             .as_mut()
             .is_some_and(|kubernetes| kubernetes.follow_ports(publishes));
-        let has_new_config = self.update_plan_config(source, local);
+        let has_new_config = self.update_plan_config(source, view, local);
         let has_new_paths = self.update_local_paths().await;
 
         has_new_ports || has_new_config || has_new_paths
@@ -258,9 +266,15 @@ impl Planner {
         }
     }
 
-    /// Copies the namespaces and the derived Services into the settings of the plan, and returns
-    /// whether they changed. On Kubernetes, only services in existing namespaces are imported.
-    fn update_plan_config(&mut self, source: &SourceState, local: &LocalView) -> bool {
+    /// Copies the namespaces, the derived Services and the client filters into the settings of the
+    /// plan, and returns whether they changed. On Kubernetes, only services in existing namespaces
+    /// are imported.
+    fn update_plan_config(
+        &mut self,
+        source: &SourceState,
+        view: &FederationView,
+        local: &LocalView,
+    ) -> bool {
         let Some(kubernetes) = self
             .kubernetes
             .as_mut()
@@ -271,13 +285,30 @@ impl Planner {
 
         let objects = &source.objects;
         let config = &mut self.plan_config;
+        let last_pods = &mut self.client_access.last_pods;
+        let access =
+            self.mesh
+                .failover_access(source, view, local, &config.trust_domain, last_pods);
+        self.exports.save_pods(last_pods);
+
+        let gateways = Arc::clone(&kubernetes.gateways.borrow());
+        let paths =
+            self.client_access
+                .paths(access.as_ref(), source, &local.exports, &gateways.ready);
+        send_if_changed(&kubernetes.outputs.policy_paths, paths.clone());
+
+        let now = Instant::now().into();
         let mut pod_access =
             kubernetes
                 .pod_access
-                .update(source, local, &config.vip_view, Instant::now().into());
+                .update(source, local, &config.vip_view, paths, now);
+        match access {
+            Some(access) => pod_access.clients = access.gateways,
+            None => pod_access.awaits_pods = client_access::has_policies(source),
+        }
 
         if kubernetes.prefers_zones {
-            pod_access.gateway_zones = Some(Arc::clone(&kubernetes.gateways.borrow().zones));
+            pod_access.gateway_zones = Some(Arc::clone(&gateways.zones));
         }
 
         if *self.has_earlier_replica.borrow_and_update() {

@@ -5,6 +5,7 @@ mod enforcement;
 mod export_notes;
 pub(crate) mod failures;
 pub mod kubernetes;
+mod policies;
 pub mod replica;
 mod view;
 mod zones;
@@ -121,6 +122,8 @@ impl StatusPage {
             "link_traffic": self.link_traffic.render(),
             "loads": self.loads(),
             "policies": self.policies(),
+            "restricted_failovers": self.restricted_failovers(),
+            "direct_active_exports": self.direct_active_exports(),
             "overrides": self.source.borrow().objects.overrides(),
             "answering_clusters": self.records.answering(Instant::now()),
         });

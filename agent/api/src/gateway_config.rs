@@ -1,6 +1,7 @@
 //! The configuration of a gateway. Its lists are only limited by the size of the message
 //! ([`crate::MAX_LOCAL_MESSAGE_BYTES`]), because it comes from the gateway's own agent.
 
+mod client_access;
 mod clients;
 pub mod drains;
 mod egress;
@@ -50,6 +51,11 @@ impl TryFrom<wire::GatewayConfig> for GatewayConfig {
                 services: field::texts("active_exports", from.active_exports, usize::MAX)?,
                 awaits_peers: from.awaits_peers,
             },
+            clients: client_access::from_wire(
+                from.client_filters,
+                from.udp_client_filters,
+                from.pod_groups,
+            )?,
         })
     }
 }
@@ -77,6 +83,14 @@ impl From<&GatewayConfig> for wire::GatewayConfig {
                 .map(ToString::to_string)
                 .collect(),
             awaits_peers: from.active_exports.awaits_peers,
+            client_filters: client_access::filters_to_wire(&from.clients.tcp),
+            udp_client_filters: client_access::filters_to_wire(&from.clients.udp),
+            pod_groups: from
+                .clients
+                .groups
+                .iter()
+                .map(|(address, groups)| client_access::groups_to_wire(address, Some(groups)))
+                .collect(),
             withheld_endpoints: from
                 .withheld_endpoints
                 .iter()

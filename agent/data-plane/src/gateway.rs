@@ -14,6 +14,7 @@ use federation_model::ids::ClusterId;
 use serde::{Deserialize, Serialize};
 
 use crate::ActiveExports;
+use crate::client_filter::ClientAccess;
 use crate::client_rules::ClientRules;
 use crate::endpoint_selector::TraitsByAddress;
 use crate::{
@@ -51,6 +52,9 @@ pub struct GatewayConfig {
     pub withheld_endpoints: BTreeSet<IpAddr>,
     #[serde(default, skip_serializing_if = "ActiveExports::is_empty")]
     pub active_exports: ActiveExports,
+    /// Which local clients may use `egress` and `udp_egress`.
+    #[serde(default, skip_serializing_if = "ClientAccess::is_empty")]
+    pub clients: ClientAccess,
 }
 
 /// A port of a local service that other clusters may call through the gateway.

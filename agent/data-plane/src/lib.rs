@@ -1,10 +1,11 @@
 //! What an agent and its proxies share. Pure. The federation servers do not use it.
 //!
 //! Reading order: [`ServicePortId`] → [`Trust`] → [`GatewayConfig`] with [`client_rules`] and
-//! [`endpoint_selector`] → [`Target`] → [`GatewayPaths`] with [`ClusterTag`] → [`CompletedDrain`] →
-//! [`sidecars`] → [`workload_info`] → [`machine`].
+//! [`endpoint_selector`] → [`Target`] → [`client_filter`] → [`GatewayPaths`] with [`ClusterTag`] →
+//! [`CompletedDrain`] → [`sidecars`] → [`workload_info`] → [`machine`].
 
 mod active_exports;
+pub mod client_filter;
 pub mod client_rules;
 mod cluster_tag;
 mod drain;

@@ -21,5 +21,6 @@ pub fn gateway_config(cluster: &str) -> GatewayConfig {
         drains: BTreeMap::new(),
         withheld_endpoints: BTreeSet::new(),
         active_exports: Default::default(),
+        clients: Default::default(),
     }
 }

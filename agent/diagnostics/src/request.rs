@@ -115,7 +115,9 @@ impl ClientRequest {
     /// What the proxy of the client sees.
     pub(super) fn view<'a>(&'a self, ir: &'a Ir) -> ClientView<'a> {
         match &self.pod {
-            Some(pod) if pod.mode.is_ambient() => ir.for_workload(pod),
+            Some(pod) if pod.mode.is_ambient() || pod.labels.as_ref() == &self.labels => {
+                ir.for_workload(pod)
+            }
             _ => ir.for_client(self.client()),
         }
     }

@@ -121,6 +121,7 @@ impl ImportPlanner {
                 services: drained.active_exports.clone(),
                 awaits_peers: failover.awaits_peers,
             },
+            clients: config.pod_access.clients(),
         };
 
         DesiredState {

@@ -3,13 +3,15 @@
 //!
 //! A NetworkPolicy that admits the east-west gateways would admit every local client that connects
 //! through them. So clients connect directly to the local pods of such a service, and the gateways
-//! forward them only to other clusters.
+//! forward them only to other clusters. A service with one active cluster is the exception: only a
+//! gateway can close its connections after a promotion, so the gateways apply the policy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
+use agent_data_plane::client_filter::ClientAccess;
 use agent_data_plane::{GatewayZones, ServicePortId};
 use agent_ir::ImportedPort;
 use agent_ir::dns::{DnsKind, DnsService};
@@ -41,6 +43,10 @@ pub struct PodAccess {
     pub services: SharedMap<ServiceId, ServiceAccess>,
     /// `None` if these pods ignore `trafficDistribution`.
     pub gateway_zones: Option<Arc<GatewayZones>>,
+    /// Which clients the gateways admit.
+    pub clients: ClientAccess,
+    /// Whether `clients` is unknown, because the pods are not listed yet.
+    pub awaits_pods: bool,
 }
 
 /// How pods reach one import.
@@ -54,6 +60,19 @@ pub struct ServiceAccess {
     pub only_family: Option<IpFamily>,
     /// Which addresses clients cannot use.
     pub withheld: Option<Withheld>,
+    /// Which clients may reach other clusters.
+    pub failover: FailoverClients,
+}
+
+/// The clients without a proxy that the policies of a local Service let fail over.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum FailoverClients {
+    #[default]
+    All,
+    /// The gateways decide by the address of the client.
+    Filtered,
+    /// The gateways cannot evaluate the network policies.
+    None,
 }
 
 /// Addresses of an import that clients cannot use.
@@ -71,13 +90,31 @@ pub enum LocalPath {
     /// Through the east-west gateways.
     #[default]
     Gateway,
+    /// Through the east-west gateways, which apply the NetworkPolicies of the pods.
+    FilteringGateway,
     /// Direct. The gateways still forward to the pods, until kube-proxy has applied the change.
     BecomingDirect,
     /// Only direct.
     Direct,
 }
 
+impl LocalPath {
+    /// Whether the derived Service lists the local pods.
+    pub fn is_direct(self) -> bool {
+        matches!(self, Self::BecomingDirect | Self::Direct)
+    }
+}
+
 impl PodAccess {
+    /// See [`agent_ir::Clusterset::clients`].
+    pub(crate) fn clients(&self) -> Option<ClientAccess> {
+        if self.awaits_pods {
+            None
+        } else {
+            Some(self.clients.clone())
+        }
+    }
+
     /// Only VIPs and gateways. The proxies of a release before 0.3 do not know cluster IPs, and its
     /// leader does not revert direct Services.
     #[must_use]
@@ -101,15 +138,18 @@ impl PodAccess {
             mode: AddressMode::Vip,
             services: services.collect(),
             gateway_zones: None,
+            ..self
         }
     }
 }
 
 impl ServiceAccess {
-    /// Session affinity and NetworkPolicies need the client's address, which kube-proxy replaces in
+    /// Session affinity and policies need the client's address, which kube-proxy replaces in
     /// connections to a VIP.
     pub fn needs_client_address(&self, has_affinity: bool) -> bool {
-        has_affinity || self.local_path != LocalPath::Gateway
+        has_affinity
+            || self.local_path != LocalPath::Gateway
+            || self.failover == FailoverClients::Filtered
     }
 
     /// The addresses that clients get. Without a derived Service: the VIPs in a cluster that uses

@@ -12,7 +12,7 @@ use federation_model::{ExportKind, ServiceId, UnixMillis};
 use super::context::PlanContext;
 use super::dns;
 use super::service::{ServiceInputs, VisibleService};
-use crate::pod_access::{self, AddressMode, DirectEndpoint, LocalPath, RemotePorts};
+use crate::pod_access::{self, AddressMode, DirectEndpoint, RemotePorts};
 use crate::{CapacityUse, exported_ports, imported_ports};
 
 /// What one service adds to the desired state.
@@ -61,7 +61,7 @@ impl ServicePlan {
         let direct = match service.import.kind {
             ExportKind::Headless if context.address_mode == AddressMode::Vip => None,
             ExportKind::Headless => dns.as_deref().and_then(pod_access::headless_endpoints),
-            ExportKind::ClusterSetIp if service.access.local_path == LocalPath::Gateway => None,
+            ExportKind::ClusterSetIp if !service.access.local_path.is_direct() => None,
             ExportKind::ClusterSetIp => Some(pod_access::preferred_pods(&context.cluster, ports)),
         };
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use agent_data_plane::machine::Registration;
 use federation_model::SharedMap;
+use federation_model::export::Protocol;
 use serde::{Deserialize, Serialize};
 
 use crate::{Ir, Topology, Workload};
@@ -34,6 +35,9 @@ pub struct PodNetwork {
     pub annotations: BTreeMap<String, String>,
     /// The ports of its probes and lifecycle hooks.
     pub probe_ports: BTreeSet<u16>,
+    /// For NetworkPolicies. Node proxies do not get them.
+    #[serde(skip)]
+    pub named_ports: BTreeSet<NamedPort>,
     /// Whether it has a sidecar of any mesh, or is a gateway.
     pub has_proxy: bool,
     /// Whether it has the init container that waits for the rules.
@@ -42,6 +46,14 @@ pub struct PodNetwork {
     pub condition: Option<bool>,
     /// Set for a virtual machine.
     pub machine: Option<Registration>,
+}
+
+/// A port of a container that has a name.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct NamedPort {
+    pub name: String,
+    pub protocol: Protocol,
+    pub number: u16,
 }
 
 impl Ir {

@@ -10,11 +10,15 @@ use agent_policy::telemetry::Telemetries;
 use agent_policy::{
     Client, ClientClass, DestinationRules, Domain, RouteBehavior, Sidecar, Sidecars, Source,
 };
+use federation_model::SharedMap;
 
 use crate::{Backend, BackendId, Backends, ExternalPort, Ir, RouteTable, Workload};
 
 /// Backends by the clients that use them.
 pub type ClientBackends = BTreeMap<ClientClass, Arc<Backends>>;
+
+/// The class of each pod with [failover ports](ClientClass::failover_ports), by `namespace/name`.
+pub type FailoverClasses = SharedMap<Arc<str>, ClientClass>;
 
 /// The tables from which a [`ClientView`] or a [`crate::Proxy`] selects.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -25,6 +29,8 @@ pub struct ScopedTables {
     pub client_backends: Arc<ClientBackends>,
     /// The DestinationRules, which define these classes.
     pub rules: Arc<DestinationRules>,
+    /// The pods whose labels do not suffice to find their class.
+    pub failover_classes: FailoverClasses,
     /// The HTTP routes of local and imported services.
     pub routes: Arc<RouteTable>,
     /// The ports of external services, sorted by service. Those of older ServiceEntries come first.
@@ -97,14 +103,28 @@ impl Ir {
 
     /// What the sidecar or the node proxy of a workload sees.
     pub fn for_workload<'a>(&'a self, workload: &'a Workload) -> ClientView<'a> {
-        let view = self.for_client(Client {
-            namespace: Some(&workload.namespace),
-            labels: &workload.labels,
-        });
         ClientView {
             is_ambient: workload.mode.is_ambient(),
-            ..view
+            ..self.for_pod(workload)
         }
+    }
+
+    /// What an Envoy in the pod sees.
+    pub(crate) fn for_pod<'a>(&'a self, pod: &'a Workload) -> ClientView<'a> {
+        let mut view = self.for_client(Client {
+            namespace: Some(&pod.namespace),
+            labels: &pod.labels,
+        });
+
+        if let Some(class) = self.failover_classes().get(pod.key().as_str()) {
+            view.own = self.client_backends().get_key_value(class).or(view.own);
+        }
+        view
+    }
+
+    /// For steps that follow their changes.
+    pub fn failover_classes(&self) -> &FailoverClasses {
+        &self.scoped.0.failover_classes
     }
 
     /// What a waypoint sees. It serves many clients with one configuration, so it follows only the

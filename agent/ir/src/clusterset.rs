@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
+use agent_data_plane::client_filter::ClientAccess;
 use agent_data_plane::{
     ActiveExports, CompletedDrain, ExportedPort, GatewayPaths, GatewayZones, ServicePortId, Trust,
 };
@@ -50,6 +51,9 @@ pub struct Clusterset {
     /// The ready endpoints that a drain has removed from the exported UDP ports.
     pub withheld_endpoints: BTreeSet<IpAddr>,
     pub active_exports: ActiveExports,
+    /// Which local clients the east-west gateways admit to the imports. `None` while the cluster
+    /// has policies, and its pods are not listed yet.
+    pub clients: Option<ClientAccess>,
 }
 
 /// A port of an imported service, with its exporters in the order of failover.
@@ -103,6 +107,7 @@ impl Clusterset {
             drains: BTreeMap::new(),
             withheld_endpoints: BTreeSet::new(),
             active_exports: ActiveExports::default(),
+            clients: Some(ClientAccess::default()),
         }
     }
 }

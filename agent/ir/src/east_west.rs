@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
+use agent_data_plane::client_filter::{ClientAccess, FiltersByPort};
 use agent_data_plane::{
     EgressListener, GatewayConfig, ServicePortId, Target, TargetGroup, Trust, Via,
 };
@@ -24,6 +25,8 @@ struct Settings {
     /// With it, an import without a port is left out.
     needs_port: bool,
     zone: Option<ZonePreference>,
+    /// The filters that the gateway would ignore.
+    ignored_filters: Arc<FiltersByPort>,
 }
 
 type Listeners = Derived<Imports, ServicePortId, EgressListener, Settings>;
@@ -38,6 +41,9 @@ pub struct GatewayEncoder {
     udp: Listeners,
     /// Whether the gateways listen on ports that the agent assigns, instead of on the VIPs.
     has_assigned_ports: bool,
+    /// Set for a gateway of release 0.5. It would admit all clients, so it gets no targets in other
+    /// clusters for a port with a filter.
+    pub ignores_client_filters: bool,
 }
 
 impl GatewayEncoder {
@@ -53,11 +59,23 @@ impl GatewayEncoder {
 
     /// The complete configuration.
     pub fn encode(&mut self, clusterset: &Clusterset) -> GatewayConfig {
-        let settings = Settings {
+        let mut clients = clusterset.clients.clone().unwrap_or_default();
+        let ignored = if self.ignores_client_filters {
+            std::mem::take(&mut clients)
+        } else {
+            ClientAccess::default()
+        };
+
+        let tcp = Settings {
             local: clusterset.trust.cluster.clone(),
             listen_ports: Arc::clone(&clusterset.listen_ports),
             needs_port: self.has_assigned_ports,
             zone: ZonePreference::new(&self.gateway, &clusterset.gateway_zones),
+            ignored_filters: ignored.tcp,
+        };
+        let udp = Settings {
+            ignored_filters: ignored.udp,
+            ..tcp.clone()
         };
 
         GatewayConfig {
@@ -65,12 +83,13 @@ impl GatewayEncoder {
             peers: clusterset.gateways.clone(),
             paths: clusterset.paths.clone(),
             ingress: clusterset.exports.clone(),
-            egress: listeners(&mut self.tcp, &clusterset.imports, settings.clone()),
+            egress: listeners(&mut self.tcp, &clusterset.imports, tcp),
             udp_ingress: clusterset.udp_exports.clone(),
-            udp_egress: listeners(&mut self.udp, &clusterset.udp_imports, settings),
+            udp_egress: listeners(&mut self.udp, &clusterset.udp_imports, udp),
             drains: clusterset.drains.clone(),
             withheld_endpoints: clusterset.withheld_endpoints.clone(),
             active_exports: clusterset.active_exports.clone(),
+            clients,
         }
     }
 }
@@ -94,6 +113,11 @@ fn listeners(
         };
         if import.is_direct {
             port.filter_map(|endpoint| (endpoint.cluster != *local).then_some(endpoint));
+        }
+
+        let ignored = settings.ignored_filters.get(id);
+        if ignored.is_some_and(|filters| !filters.remote.is_open()) {
+            port.filter_map(|endpoint| (endpoint.cluster == *local).then_some(endpoint));
         }
 
         // With session affinity, all gateways must select the same endpoint for a client.

@@ -34,10 +34,12 @@ use agent_data_plane::{ServicePortId, Trust, Via};
 use agent_policy::ClusterDomain;
 use federation_model::{ClusterId, Namespace, SharedMap};
 
-pub use ambient::{AmbientNode, AmbientNodes, POD_HOST, PodNetwork, server_name};
+pub use ambient::{AmbientNode, AmbientNodes, NamedPort, POD_HOST, PodNetwork, server_name};
 pub use backend::{Backend, BackendId, Backends, Credentials, Discovery, SecretError};
 pub use catalog::{Catalog, CatalogEntry, ImportServices, Origin, Unresolved};
-pub use client::{BackendLayers, ClientBackends, ClientView, Scoped, ScopedTables};
+pub use client::{
+    BackendLayers, ClientBackends, ClientView, FailoverClasses, Scoped, ScopedTables,
+};
 pub use clusterset::{Clusterset, Exports, ImportedPort, Imports, LocalRank};
 pub use east_west::GatewayEncoder;
 pub use endpoint::{Endpoint, PortEndpoints, Priority, RemoteEndpoint, RevokedIds};

@@ -121,10 +121,7 @@ impl<'a> Proxy<'a> {
     /// The backends and routes of a sidecar or a standalone Envoy. An ingress gateway has its own.
     pub fn view(self) -> ClientView<'a> {
         match self.role {
-            Role::Sidecar(Some(pod)) => self.ir.for_client(Client {
-                namespace: self.namespace,
-                labels: &pod.labels,
-            }),
+            Role::Sidecar(Some(pod)) => self.ir.for_pod(pod),
             // A standalone Envoy states its labels itself, so they must not select a
             // DestinationRule with a Secret.
             _ => self.ir.for_client(Client {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 /// Conditions on labels, which must all be fulfilled. Without conditions, it selects all objects.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 pub struct LabelSelector {
     /// Labels with their values.
@@ -15,7 +15,7 @@ pub struct LabelSelector {
 }
 
 /// A condition on one label.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Expression {
     key: String,
@@ -24,7 +24,7 @@ pub struct Expression {
     values: Vec<String>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 enum Operator {
     In,
     NotIn,
@@ -33,6 +33,21 @@ enum Operator {
 }
 
 impl LabelSelector {
+    /// The selector without conditions.
+    pub fn all() -> &'static Self {
+        static ALL: LabelSelector = LabelSelector {
+            match_labels: BTreeMap::new(),
+            match_expressions: Vec::new(),
+        };
+        &ALL
+    }
+
+    /// Whether each object with these labels, and any others, fulfils all conditions.
+    pub fn must_match(&self, known: &BTreeMap<String, String>) -> bool {
+        let mut expressions = self.match_expressions.iter();
+        self.matches(known) && expressions.all(|it| known.contains_key(&it.key))
+    }
+
     /// Whether an object with these labels fulfils all conditions.
     pub fn matches(&self, labels: &BTreeMap<String, String>) -> bool {
         self.match_labels

@@ -59,6 +59,7 @@
 
 pub mod admission;
 mod checks;
+mod cni_policy;
 mod document;
 mod endpoint_slice;
 mod endpoints;
@@ -89,6 +90,7 @@ pub mod source_state;
 mod traffic_override;
 
 pub use agent_policy::ClusterDomain;
+pub use cni_policy::{CNI_POLICY_KINDS, CniPolicies};
 pub use document::{DEFAULT_NAMESPACE, Document, Finding, Verdict};
 pub use endpoint_slice::{SERVICE_NAME, SERVICE_NAME_LABEL, SLICE_MANAGED_BY, Slices};
 pub use fail_closed::{fail_closed, fails_closed, is_security_policy};
@@ -108,7 +110,7 @@ pub use key::{ObjectKey, Table};
 pub use kind::{AnyKind, AnyObject, Kind, Stored, decode};
 pub use label_selector::LabelSelector;
 pub use local_objects::{FILE_KINDS, KINDS, LocalObjects, TABLE_KINDS, TableKind};
-pub use network_policy::NetworkPolicy;
+pub use network_policy::{IpBlock, NetworkPeer, NetworkPolicy, NetworkRule, PodPort};
 pub use object_state::ObjectState;
 pub use peer_authentication::{PeerAuthentication, PeerMode};
 pub use resource::Resource;

@@ -17,10 +17,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::serialize::{pairs, slices};
 use crate::{
-    AnyKind, BackendTlsPolicy, DerivedService, FailoverPolicyResource, Gateway, GatewayClass,
-    GrpcRoute, HttpRoute, IstioGateway, ListenerSet, NetworkPolicy, ObjectKey, PeerAuthentication,
-    ProxyConfig, ReferenceGrant, ServiceExport, Slices, Stored, Table, TcpRoute, TlsRoute,
-    TrafficExtension, UdpRoute, VirtualService, WasmPlugin, WorkloadGroup,
+    AnyKind, BackendTlsPolicy, CniPolicies, DerivedService, FailoverPolicyResource, Gateway,
+    GatewayClass, GrpcRoute, HttpRoute, IstioGateway, ListenerSet, NetworkPolicy, ObjectKey,
+    PeerAuthentication, ProxyConfig, ReferenceGrant, ServiceExport, Slices, Stored, Table,
+    TcpRoute, TlsRoute, TrafficExtension, UdpRoute, VirtualService, WasmPlugin, WorkloadGroup,
 };
 
 /// Declares [`LocalObjects`], [`KINDS`] and [`TABLE_KINDS`] from the list of kinds at the end of
@@ -47,6 +47,10 @@ macro_rules! kinds {
             /// them.
             #[serde(default, with = "pairs")]
             pub derived_services: SharedMap<ServiceId, Arc<DerivedService>>,
+            /// The network policies that only the CNI can evaluate. Only the `kubernetes` source has
+            /// them.
+            #[serde(default)]
+            pub cni_policies: CniPolicies,
             $($(#[$doc])* #[serde(default)] pub $table: Table<$kind>,)*
         }
 

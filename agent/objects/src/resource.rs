@@ -1,6 +1,7 @@
 //! What Kubernetes calls a kind.
 
 use crate::ObjectKey;
+use crate::cni_policy::{ANTREA, AWS, CALICO};
 
 /// A kind and where the API server serves it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -43,21 +44,23 @@ impl Resource {
         self.plural.to_ascii_lowercase()
     }
 
-    /// The kind in messages. Istio and the Gateway API have a `Gateway` each.
+    /// The kind in messages. It names the vendor if another group has the same kind.
     pub fn title(&self) -> &'static str {
-        if (self.group, self.kind) == ("networking.istio.io", "Gateway") {
-            "Istio Gateway"
-        } else {
-            self.kind
+        match (self.group, self.kind) {
+            ("networking.istio.io", "Gateway") => "Istio Gateway",
+            (CALICO, "NetworkPolicy") => "Calico NetworkPolicy",
+            (ANTREA, "NetworkPolicy") => "Antrea NetworkPolicy",
+            (ANTREA, "ClusterNetworkPolicy") => "Antrea ClusterNetworkPolicy",
+            (AWS, "ClusterNetworkPolicy") => "AWS ClusterNetworkPolicy",
+            _ => self.kind,
         }
     }
 
     /// The value of metric labels: `endpoint_slices`, `http_routes`.
     pub fn label(&self) -> String {
-        let mut label = if self.title() == self.kind {
-            String::new()
-        } else {
-            "istio_".to_owned()
+        let mut label = match self.title().split_once(' ') {
+            Some((vendor, _)) => format!("{}_", vendor.to_ascii_lowercase()),
+            None => String::new(),
         };
 
         let mut chars = self.plural.chars().peekable();

@@ -92,6 +92,9 @@ pub struct SecurityBehavior {
     /// The waypoints of other clusters can route to an export whose policies treat all clients
     /// alike.
     pub opens_exports_to_waypoints: bool,
+    /// A Service that is neither exported nor labeled is only a name for the pods of all clusters,
+    /// and each cluster enforces its own policies.
+    pub merges_services_by_name: bool,
 }
 
 /// How the agent runs Istio Gateways, and the Gateways of Istio's classes.
@@ -175,6 +178,7 @@ impl Semantics {
             translates_grpc_web: is_istio,
             reads_proxy_secrets_without_grant: is_istio,
             opens_exports_to_waypoints: is_istio,
+            merges_services_by_name: is_istio,
         }
     }
 

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
+use agent_data_plane::ServicePortId;
 use federation_model::Namespace;
+use federation_model::endpoint_list::stable_hash;
 
 use crate::{
     Client, Clients, ClusterDomain, DestinationBehavior, DestinationRule, RootNamespaces, RuleHost,
@@ -39,11 +41,14 @@ pub struct RuleEntry {
     pub rule: Arc<DestinationRule>,
 }
 
-/// Clients that no DestinationRule and no TCP route can tell apart.
+/// Clients that no DestinationRule, no TCP route and no failover can tell apart.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ClientClass {
     pub namespace: Namespace,
     labels: BTreeMap<String, String>,
+    /// The ports at which they may reach other clusters, although policies keep other clients from
+    /// that.
+    pub failover_ports: Arc<BTreeSet<ServicePortId>>,
 }
 
 /// Where a rule is found, by precedence.
@@ -195,6 +200,7 @@ impl DestinationRules {
         ClientClass {
             namespace: namespace.clone(),
             labels,
+            failover_ports: Arc::default(),
         }
     }
 
@@ -293,12 +299,18 @@ fn merge(older: &mut DestinationRule, newer: &DestinationRule) {
     }
 }
 
-/// Writes `shop,app=cart`.
+/// Writes `shop,app=cart`, and a hash of the failover ports if it has any.
 impl fmt::Display for ClientClass {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.namespace)?;
         self.labels
             .iter()
-            .try_for_each(|(name, value)| write!(f, ",{name}={value}"))
+            .try_for_each(|(name, value)| write!(f, ",{name}={value}"))?;
+
+        if !self.failover_ports.is_empty() {
+            let ports = Vec::from_iter(self.failover_ports.iter().map(ToString::to_string));
+            write!(f, "#{:016x}", stable_hash(&[&ports.join(",")]))?;
+        }
+        Ok(())
     }
 }

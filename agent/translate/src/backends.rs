@@ -209,11 +209,16 @@ impl Context<'_> {
         backend.policy.tcp_timeouts.while_active = Some(key);
     }
 
-    /// An imported port whose local endpoints have their workloads.
+    /// An imported port whose local endpoints have their workloads. It has no other endpoints if the
+    /// policies of the local pods do not admit the client.
     fn imported_port(&self, id: &ServicePortId) -> Option<PortEndpoints> {
         let mut port = self.clusterset.imports.get(id)?.port.clone();
 
         let is_local = |endpoint: &Endpoint| endpoint.cluster == self.clusterset.trust.cluster;
+        if self.guards.ports.contains(id) && !self.failover_ports.contains(id) {
+            port.filter_map(|endpoint| is_local(&endpoint).then_some(endpoint));
+        }
+
         if port.endpoints().any(is_local) {
             let endpoints = Arc::make_mut(&mut port.priorities)
                 .iter_mut()

@@ -16,6 +16,7 @@ use agent_objects::{LocalObjects, ObjectKey, Resource, RouteObject, Slices, Tabl
 use federation_model::export::{Protocol, SessionAffinity};
 use federation_model::{AppProtocol, Namespace, PortName, ServiceId, ServicePort, SharedMap, Zone};
 use k8s_openapi::api::core::v1::{Service, ServiceSpec};
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 mod ambient;
 pub(crate) mod endpoint_index;
@@ -165,6 +166,8 @@ pub struct MeshService {
     pub ports: Vec<MeshPort>,
     /// Its UDP ports, which only Gateways use.
     pub udp: Vec<MeshPort>,
+    /// The `targetPort` of each port that has one.
+    pub target_ports: BTreeMap<(NonZeroU16, Protocol), TargetPort>,
     /// Whether connections of one client go to the same endpoint.
     pub sticky: bool,
     /// With `sticky`: how long an idle client keeps its endpoint.
@@ -183,6 +186,13 @@ pub struct MeshService {
     pub waypoint_labels: BTreeMap<String, String>,
     /// Set for the type `ExternalName`. Such a Service has nothing else.
     pub external_name: Option<ExternalName>,
+}
+
+/// The port of the pods to which a port of their Service leads.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum TargetPort {
+    Number(u16),
+    Name(String),
 }
 
 /// What an ExternalName Service stands for.
@@ -268,6 +278,7 @@ impl MeshService {
             addresses,
             ports,
             udp,
+            target_ports: target_ports(spec),
             sticky,
             affinity_seconds: session_affinity(spec)
                 .ok()
@@ -285,6 +296,28 @@ impl MeshService {
             external_name: None,
         }))
     }
+}
+
+/// `None` for SCTP, which no proxy forwards.
+fn parse_protocol(name: &str) -> Option<Protocol> {
+    match name {
+        "" | "TCP" => Some(Protocol::Tcp),
+        "UDP" => Some(Protocol::Udp),
+        _ => None,
+    }
+}
+
+fn target_ports(spec: &ServiceSpec) -> BTreeMap<(NonZeroU16, Protocol), TargetPort> {
+    let ports = spec.ports.iter().flatten().filter_map(|port| {
+        let number = NonZeroU16::new(port.port.try_into().ok()?)?;
+        let protocol = parse_protocol(port.protocol.as_deref().unwrap_or_default())?;
+        let target = match port.target_port.as_ref()? {
+            IntOrString::Int(target) => TargetPort::Number((*target).try_into().ok()?),
+            IntOrString::String(name) => TargetPort::Name(name.clone()),
+        };
+        Some(((number, protocol), target))
+    });
+    ports.collect()
 }
 
 fn external_name(spec: &ServiceSpec) -> ExternalName {

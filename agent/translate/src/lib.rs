@@ -10,6 +10,7 @@ pub mod analysis;
 mod backends;
 mod catalog;
 pub mod cluster;
+pub mod failover;
 pub mod ingress;
 mod outline;
 pub mod routing;

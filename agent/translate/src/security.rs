@@ -3,7 +3,7 @@
 mod classes;
 mod quota;
 pub mod shared;
-mod targets;
+pub(crate) mod targets;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

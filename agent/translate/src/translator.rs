@@ -24,6 +24,8 @@ use crate::backends::client_tls::SecretErrors;
 use crate::backends::pools::{NewPolicies, PoolStep, ShortPools};
 use crate::catalog::catalog;
 use crate::cluster::MeshObjects;
+use crate::failover::FailoverSteps;
+use crate::failover::proxies::{Ports, ProxyGuards};
 use crate::ingress::contents::{Contents, References};
 use crate::ingress::{EnvoyState, Ingresses};
 use crate::outline::{Outline, OutlineBuilder};
@@ -101,12 +103,14 @@ pub struct Translator {
     gateways: GatewaySteps,
     waypoints: WaypointTable,
     pub(crate) security: SecuritySteps,
+    pub(crate) failover: FailoverSteps,
     pod_exports: PodExportTable,
     forwarded_exports: ForwardedExportTable,
     nodes: NodeTable,
 }
 
 /// The results of the first steps, which the later ones read.
+#[derive(Clone, Copy)]
 pub(crate) struct Context<'a> {
     pub(crate) changed: &'a Changed,
     /// The workloads to which ServiceEntries can lead, by address.
@@ -121,6 +125,9 @@ pub(crate) struct Context<'a> {
     pub(crate) catalog: &'a Arc<Catalog>,
     pub(crate) settings: &'a MeshSettings,
     pub(crate) contents: &'a Arc<Contents>,
+    pub(crate) guards: &'a ProxyGuards,
+    /// The guarded ports at which the present client may reach other clusters.
+    pub(crate) failover_ports: &'a Ports,
 }
 
 impl Translator {
@@ -210,6 +217,8 @@ impl Translator {
             catalog: &catalog,
             settings,
             contents,
+            guards: &self.failover.proxies.current.clone(),
+            failover_ports: &Ports::new(),
         };
 
         let scoped = self.scoped.update(&context, objects);

@@ -171,12 +171,8 @@ impl OutboundBuilder {
         self.timeouts = self.tables.timeouts(backends);
         self.hinted = self.tables.hinted(backends);
 
-        self.own.retain(|class, _| {
-            ir.for_client(class.client())
-                .layers()
-                .own
-                .is_some_and(|(found, _)| found == class)
-        });
+        self.own
+            .retain(|class, _| ir.client_backends().contains_key(class));
 
         self.update_clusters(ir, view);
         self.hosts.update(ir, view, &mut self.shared);

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use east_west_gateway_data_path::agent::AgentAddress;
 use east_west_gateway_data_path::memory;
 use east_west_gateway_data_path::standard_metrics::StandardMetrics;
 use federation_kit::admin::AdminServer;
@@ -93,6 +94,15 @@ impl Gateway {
         let dropped = proxy.metrics.access_log_dropped.clone();
         proxy.access_log = AccessLog::start(config.access_log, access_log_output, dropped)
             .or_exit(Exit::Internal)?;
+
+        // Only an agent on Kubernetes accepts tokens, and each of those lists the addresses.
+        if config.egress.enabled && matches!(config.agent, AgentAddress::Https(_)) {
+            let gate = process
+                .readiness
+                .register("the addresses of pods and nodes");
+            proxy.local_clients.await_first_list(gate);
+            proxy.metrics.imports_restricted.set(1);
+        }
 
         let proxy = Arc::new(proxy);
         let identity = proxy.identity.clone();

@@ -285,6 +285,7 @@ impl ConfigSource {
             accepts_patches: true,
             keeps_connections: self.proxy.relay_limits.idle > GATEWAY_CONNECTION_DURATION,
             knows_paths: true,
+            filters_clients: true,
         }
     }
 

@@ -22,6 +22,7 @@ mod connection;
 mod listener_slot;
 mod outages;
 pub(crate) mod peer_watchdog;
+pub(crate) mod policies;
 pub mod socket;
 pub mod state;
 #[cfg(test)]

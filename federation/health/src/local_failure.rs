@@ -53,11 +53,16 @@ pub enum FailureKind {
     ReplicasShareNode,
     /// A service prefers the zone of its clients, but a zone with its pods has no gateway.
     ZoneWithoutGateway,
+    /// Clients of a Service would not fail over, because the agent cannot evaluate a policy.
+    FailoverRestricted,
+    /// Clients reach the pods of an active cluster directly, so no promotion closes their
+    /// connections.
+    ConnectionsDirect,
 }
 
 impl FailureKind {
     /// All kinds.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 21] = [
         Self::WatchesFailing,
         Self::WritesRejected,
         Self::DnsNotForwarded,
@@ -77,6 +82,8 @@ impl FailureKind {
         Self::NodeUnreachable,
         Self::ReplicasShareNode,
         Self::ZoneWithoutGateway,
+        Self::FailoverRestricted,
+        Self::ConnectionsDirect,
     ];
 
     /// The code in JSON, metrics and messages.
@@ -101,6 +108,8 @@ impl FailureKind {
             Self::NodeUnreachable => "node_unreachable",
             Self::ReplicasShareNode => "replicas_share_node",
             Self::ZoneWithoutGateway => "zone_without_gateway",
+            Self::FailoverRestricted => "failover_restricted",
+            Self::ConnectionsDirect => "connections_direct",
         }
     }
 
@@ -146,6 +155,10 @@ impl FailureKind {
             }
             Self::ZoneWithoutGateway => {
                 format!("connections to imports leave their zone in {cluster}")
+            }
+            Self::FailoverRestricted => format!("clients in {cluster} cannot fail over"),
+            Self::ConnectionsDirect => {
+                format!("a promotion cannot close all connections in {cluster}")
             }
             Self::LinkLossy => format!("{cluster} avoids a link that loses packets"),
         }

@@ -132,7 +132,7 @@ def test_added_endpoints_respect_fences_and_scopes() -> None:
 
 
 @pytest.mark.usefixtures("labeled_shop")
-def test_denied_client_never_reaches_a_local_pod_through_the_gateways() -> None:
+def test_denied_client_never_reaches_a_pod_through_the_gateways() -> None:
     with applied(admitting("east-ratings", SHOP, MESHED, SYSTEM), cluster="east"), fake_cni.enforced(SHOP, "east"):
         wait_for(lambda: REMOTE_PLAIN.call("route", host("ratings", SHOP, "clusterset")), "ConnectionRefusedError")
         # The gateways forward to the pods for some seconds after the first policy.
@@ -144,7 +144,7 @@ def test_denied_client_never_reaches_a_local_pod_through_the_gateways() -> None:
             wait_for(lambda: REMOTE.call("route", RATINGS), "west")
             set_ready(True)
             wait_for(lambda: REMOTE.call("route", RATINGS), "east")
-    assert "east" not in {route for _, route in requests.result()}
+    assert not {"east", "west"} & {route for _, route in requests.result()}
 
 
 @pytest.mark.usefixtures("labeled_shop")

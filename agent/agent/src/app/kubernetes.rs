@@ -140,7 +140,9 @@ impl KubernetesTasks {
         let (pods_without_sidecar, pods_without_sidecar_seen) = watch::channel(BTreeSet::new());
         let capture_failures = watch::Sender::default();
         let (ports_problem, ports_problem_seen) = watch::channel(None);
+        let policy_paths = watch::Sender::default();
         let status = KubernetesStatus {
+            policy_paths: policy_paths.subscribe(),
             capture_failures: capture_failures.subscribe(),
             pods_without_sidecar: pods_without_sidecar_seen,
             dns_problem: dns_problem_seen,
@@ -188,6 +190,7 @@ impl KubernetesTasks {
                 controller_input,
                 save_ports,
                 ports_problem,
+                policy_paths,
             },
             metrics: KubernetesMetrics::register(registry),
         };

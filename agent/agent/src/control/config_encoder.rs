@@ -84,6 +84,8 @@ impl ContentHash {
             withheld_endpoints: message.withheld_endpoints.clone(),
             active_exports: message.active_exports.clone(),
             awaits_peers: message.awaits_peers,
+            client_filters: message.client_filters.clone(),
+            udp_client_filters: message.udp_client_filters.clone(),
             ..wire::GatewayConfig::default()
         };
 
@@ -110,10 +112,15 @@ fn hash_routes(message: &wire::GatewayConfig) -> Wrapping<u128> {
             .sum()
     }
 
+    // An entry without groups stands for an absent address.
+    let mut pod_groups = message.pod_groups.clone();
+    pod_groups.retain(|pod| !pod.groups.is_empty());
+
     sum("ingress", &message.ingress)
         + sum("egress", &message.egress)
         + sum("udp_ingress", &message.udp_ingress)
         + sum("udp_egress", &message.udp_egress)
+        + sum("pod_groups", &pod_groups)
 }
 
 fn hash(parts: &[&[u8]]) -> u128 {
@@ -122,4 +129,49 @@ fn hash(parts: &[&[u8]]) -> u128 {
         .fold(Sha256::new(), Digest::chain_update)
         .finalize();
     digest.first_chunk().copied().map_or(0, u128::from_be_bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::sync::Arc;
+
+    use agent_data_plane::client_filter::{ClientAccess, ClientSet, PortFilters};
+    use agent_data_plane::testing::gateway_config;
+    use federation_model::testing::parse;
+
+    use super::*;
+
+    #[test]
+    fn changed_groups_of_a_pod_are_a_patch_with_the_version_of_the_whole() {
+        let mut filters = PortFilters::default();
+        filters.remote.require(ClientSet {
+            only_for: Some(0),
+            pods: Some(1),
+            addresses: vec![parse("10.0.0.0")..=parse("10.0.0.7")],
+        });
+        let mut clients = ClientAccess {
+            udp: Arc::new([(parse("demo/dns:53"), filters)].into()),
+            ..ClientAccess::default()
+        };
+        let mut clusterset = Clusterset::new(gateway_config("east").trust);
+        clusterset.clients = Some(clients.clone());
+
+        let mut encoder = ConfigEncoder::new(GatewayEncoder::default(), true);
+        let mut config = GatewayConfig::try_from(encoder.encode(&clusterset)).unwrap();
+
+        for groups in [Some([0, 1]), Some([0, 0]), None] {
+            let groups = groups.map(|it| Arc::new(BTreeSet::from(it)));
+            clients.groups.set(&parse("10.0.1.1"), groups);
+            clusterset.clients = Some(clients.clone());
+
+            let message = encoder.encode(&clusterset);
+            let whole = ConfigEncoder::new(GatewayEncoder::default(), false).encode(&clusterset);
+            assert_eq!(message.version, whole.version);
+            assert!(message.udp_client_filters.is_empty());
+
+            config = patch::apply(&config, message).unwrap();
+            assert_eq!(config.clients, clients);
+        }
+    }
 }

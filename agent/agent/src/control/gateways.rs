@@ -33,6 +33,8 @@ pub struct GatewayStatus {
     pub keeps_connections: bool,
     /// Whether it supports reverse sessions and relays.
     pub knows_paths: bool,
+    /// Whether it applies the policies of local Services to the clients of imports.
+    pub filters_clients: bool,
     /// The version of its last report; `None` before the first report.
     pub version: Option<String>,
     /// The parts of the configuration that it could not apply.
@@ -137,6 +139,7 @@ impl Gateways {
             selects_endpoints,
             keeps_connections,
             knows_paths,
+            filters_clients,
             ..
         } = request;
         let accepted = self.update(name, |status| {
@@ -144,6 +147,7 @@ impl Gateways {
             status.selects_endpoints = selects_endpoints;
             status.keeps_connections = keeps_connections;
             status.knows_paths = knows_paths;
+            status.filters_clients = filters_clients;
             status.open_watches += 1;
             status.disconnected_at = None;
         });
@@ -169,6 +173,7 @@ impl Gateways {
             problems,
             keeps_connections,
             knows_paths,
+            filters_clients,
             drained_connections,
         } = gateway;
 
@@ -178,6 +183,7 @@ impl Gateways {
                 status.selects_endpoints = selects_endpoints;
                 status.keeps_connections = keeps_connections;
                 status.knows_paths = knows_paths;
+                status.filters_clients = filters_clients;
                 status.version = Some(config_version);
                 status.problems = problems;
                 status.drained_connections =

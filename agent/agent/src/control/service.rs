@@ -103,8 +103,12 @@ impl Watch {
 
         let stop = self.stop.clone();
         let sent = self.sent;
-        let is_new =
-            |next: &Option<PublishedIr>| next.as_ref().is_some_and(|next| next.sequence != sent);
+        // Without its client filters, a configuration would admit or deny the wrong clients. The
+        // gateway keeps its last one meanwhile.
+        let is_new = |next: &Option<PublishedIr>| {
+            next.as_ref()
+                .is_some_and(|next| next.sequence != sent && next.ir.clusterset.clients.is_some())
+        };
 
         let next = tokio::select! {
             biased;
@@ -163,6 +167,7 @@ impl GatewayControl for GatewayControlService {
         let request = request.into_inner();
         let name = check_name(request.gateway.clone())?;
         let accepts_patches = request.accepts_patches;
+        let filters_clients = request.filters_clients;
 
         if request.version.len() > MAX_NAME_BYTES {
             return Err(Status::invalid_argument(format!(
@@ -177,7 +182,8 @@ impl GatewayControl for GatewayControlService {
             .ok_or_else(too_many_gateways)?;
 
         let config = self.config.clone();
-        let configs = GatewayEncoder::new(name, self.has_assigned_ports);
+        let mut configs = GatewayEncoder::new(name, self.has_assigned_ports);
+        configs.ignores_client_filters = !filters_clients;
         let encoder = ConfigEncoder::new(configs, accepts_patches);
         let stop = self.stop.clone();
 

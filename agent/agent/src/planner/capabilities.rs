@@ -26,6 +26,9 @@ pub(crate) enum Capability {
     /// Clients can name the cluster in the SNI. Otherwise it publishes no connectivity, like a
     /// release before 0.3.
     KnowsPaths,
+    /// The gateways apply NetworkPolicies to local clients. Otherwise these clients connect directly
+    /// to the isolated pods of an active cluster.
+    FiltersClients,
 }
 
 impl Capability {
@@ -56,6 +59,7 @@ impl Capability {
                 .clusters
                 .get(cluster)
                 .is_none_or(|own| own.connectivity.is_some()),
+            Self::FiltersClients => true,
         }
     }
 
@@ -64,6 +68,7 @@ impl Capability {
             Self::SelectsEndpoints => gateway.selects_endpoints,
             Self::KeepsConnections => gateway.keeps_connections,
             Self::KnowsPaths => gateway.knows_paths,
+            Self::FiltersClients => gateway.filters_clients,
         }
     }
 

@@ -5,6 +5,7 @@ use std::future::pending;
 use std::sync::Arc;
 
 use agent_exports::LocalView;
+use agent_translate::failover::LastPods;
 use agent_view::Learned;
 use federation_model::{FailoverInputs, FederationView, UnixMillis};
 use tokio::sync::watch;
@@ -57,6 +58,14 @@ impl Exports {
                 saved.settings = settings;
             }
             has_changed
+        });
+    }
+
+    /// Starts a write if the pods have changed.
+    pub(super) fn save_pods(&self, pods: &LastPods) {
+        self.saved.send_if_modified(|saved| {
+            let saved = &mut saved.get_or_insert_default().last_pods;
+            std::mem::replace(saved, pods.clone()) != *pods
         });
     }
 

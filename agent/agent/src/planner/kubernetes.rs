@@ -23,7 +23,7 @@ use federation_model::{FederationView, IpFamily, SharedMap, TrustDomain};
 use futures::future::OptionFuture;
 use tokio::sync::watch;
 
-use super::PodAccessTracker;
+use super::{PodAccessTracker, PolicyPaths};
 use crate::federation::publish_states::PublishStates;
 use crate::metrics::kubernetes::KubernetesMetrics;
 
@@ -96,6 +96,8 @@ pub(crate) struct KubernetesOutputs {
     pub(crate) save_ports: watch::Sender<Option<SavedPorts>>,
     /// Why some imported ports have no gateway port.
     pub(crate) ports_problem: watch::Sender<Option<String>>,
+    /// To the status page.
+    pub(crate) policy_paths: watch::Sender<PolicyPaths>,
 }
 
 /// Waits for a changed input; forever if the cluster is not on Kubernetes.

@@ -12,12 +12,13 @@ use agent_objects::LocalObjects;
 use agent_objects::source_state::SourceState;
 use agent_policy::{AuthorizationPolicy, ByNamespace};
 use agent_translate::cluster::{EndpointFilter, Enrollment, MeshObjects};
+use agent_translate::failover::{FailoverAccess, FailoverInput, LastPods};
 use agent_translate::ingress::contents::Contents;
 use agent_translate::security::shared::shared_policies;
 use agent_translate::{ExportInput, Input, MeshSettings, Translation, Translator};
 use agent_xds::MeshSender;
 use agent_xds::config::PublishedIr;
-use federation_model::FederationView;
+use federation_model::{FederationView, TrustDomain};
 use futures::future::OptionFuture;
 use tokio::sync::watch;
 use tokio::time::sleep_until;
@@ -183,6 +184,33 @@ impl MeshPlanner {
             shared_policies: &self.shared_policies,
         };
         self.translator.complete_exports(local, lister, input);
+    }
+
+    /// Decides which clients may fail over; `None` until the pods are listed.
+    pub(super) fn failover_access(
+        &mut self,
+        source: &SourceState,
+        view: &FederationView,
+        local: &LocalView,
+        trust_domain: &TrustDomain,
+        last_pods: &mut LastPods,
+    ) -> Option<FailoverAccess> {
+        let mesh = self.objects.as_ref()?;
+        let input = FailoverInput {
+            source,
+            mesh,
+            exports: &local.exports,
+            shared_policies: &self.shared_policies,
+            trust_domain,
+        };
+
+        let before = last_pods.clone();
+        let access = self.translator.failover_access(input, last_pods);
+        if *last_pods != before {
+            // A Service that is created again during its failover needs its last pods too.
+            last_pods.retain(|id| mesh.services.contains_key(id) || view.exports.contains_key(id));
+        }
+        Some(access)
     }
 
     /// Runs in each pass, also without a translation: a deadline in the past would wake the planner

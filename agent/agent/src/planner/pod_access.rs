@@ -8,13 +8,17 @@ use agent_dns::record::TTL_SECONDS;
 use agent_exports::LocalView;
 use agent_exports::local::LocalExports;
 use agent_imports::VipView;
-use agent_imports::pod_access::{AddressMode, LocalPath, PodAccess, ServiceAccess, Withheld};
+use agent_imports::pod_access::{
+    AddressMode, FailoverClients, LocalPath, PodAccess, ServiceAccess, Withheld,
+};
 use agent_ir::memo::is_new;
 use agent_mcs::names::READABLE_SUFFIX;
-use agent_objects::source_state::{Problem, Reason, SourceState};
-use agent_objects::{Kind, LocalObjects, NetworkPolicy, ObjectKey};
+use agent_objects::source_state::SourceState;
+use agent_objects::{LocalObjects, ObjectKey};
 use federation_model::{IpFamily, ServiceId, SharedMap};
 use tokio::time::Instant;
+
+use super::PolicyPaths;
 
 /// How long clients may still connect to the gateways. kube-proxy must apply the changed
 /// EndpointSlice, and a cached address of an IP family that the pods lack must expire. The margin
@@ -44,7 +48,7 @@ pub(crate) struct PodAccessTracker {
 #[derive(Debug, PartialEq)]
 struct Inputs {
     objects: LocalObjects,
-    hides_policies: bool,
+    policies: PolicyPaths,
     exports: LocalExports,
     families: VipView,
 }
@@ -65,11 +69,12 @@ impl PodAccessTracker {
         source: &SourceState,
         local: &LocalView,
         families: &VipView,
+        policies: PolicyPaths,
         now: Instant,
     ) -> PodAccess {
         let inputs = Inputs {
             objects: source.objects.clone(),
-            hides_policies: source.problems.iter().any(hides_policies),
+            policies: policies.clone(),
             exports: local.exports.clone(),
             families: families.clone(),
         };
@@ -77,14 +82,15 @@ impl PodAccessTracker {
         let is_due = self.next_change().is_some_and(|at| at <= now);
         if is_new(&mut self.inputs, inputs) || is_due {
             let mut services = self.read_derived_services(&source.objects, families, now);
-            self.mark_direct_exports(&mut services, source, local);
+            self.mark_direct_exports(&mut services, &source.objects, local, &policies);
+            mark_guarded_services(&mut services, &policies);
             self.services.replace_all(services);
         }
 
         PodAccess {
             mode: self.mode,
             services: self.services.clone(),
-            gateway_zones: None,
+            ..PodAccess::default()
         }
     }
 
@@ -137,15 +143,16 @@ impl PodAccessTracker {
         services
     }
 
-    /// Lets local clients bypass the gateways for each export that a NetworkPolicy may isolate.
+    /// Lets local clients bypass the gateways for each export that a NetworkPolicy may isolate,
+    /// unless the gateways apply that policy.
     fn mark_direct_exports(
         &self,
         services: &mut BTreeMap<ServiceId, ServiceAccess>,
-        source: &SourceState,
+        objects: &LocalObjects,
         local: &LocalView,
+        policies: &PolicyPaths,
     ) {
-        let objects = &source.objects;
-        let is_always_direct = self.is_always_direct || source.problems.iter().any(hides_policies);
+        let is_always_direct = self.is_always_direct || policies.has_unevaluated_policy;
         let mut vips_by_namespace = BTreeMap::new();
         let mut all_vips = 0;
 
@@ -161,6 +168,11 @@ impl PodAccessTracker {
             }
 
             let access = services.entry(id.clone()).or_default();
+            if !self.is_always_direct && policies.filterable.contains(id) {
+                access.local_path = LocalPath::FilteringGateway;
+                continue;
+            }
+
             let is_changing = self.forwarded_until.contains_key(id);
             access.local_path = if is_changing {
                 LocalPath::BecomingDirect
@@ -191,10 +203,18 @@ impl PodAccessTracker {
     }
 }
 
-/// Whether the agent may not read NetworkPolicies. Any export can then have one.
-fn hides_policies(problem: &Problem) -> bool {
-    problem.reason == Reason::Forbidden
-        && problem.object == Some(NetworkPolicy::RESOURCE.plural.into())
+fn mark_guarded_services(
+    services: &mut BTreeMap<ServiceId, ServiceAccess>,
+    policies: &PolicyPaths,
+) {
+    for (id, guard) in &policies.guards {
+        if guard.filters_at_gateways() {
+            services.entry(id.clone()).or_default().failover = match guard.blocked_by {
+                Some(_) => FailoverClients::None,
+                None => FailoverClients::Filtered,
+            };
+        }
+    }
 }
 
 fn has_network_policy(
@@ -217,7 +237,8 @@ mod tests {
 
     use agent_exports::local::LocalExport;
     use agent_objects::DerivedService;
-    use agent_objects::source_state::Severity;
+    use agent_objects::source_state::{Problem, Reason, Severity};
+    use agent_translate::failover::unevaluated_policies;
     use federation_model::testing;
 
     use super::*;
@@ -259,8 +280,12 @@ mod tests {
         let mut local = LocalView::default();
         local.exports.insert(id.clone(), own.into());
 
+        let policies = PolicyPaths {
+            has_unevaluated_policy: !unevaluated_policies(source).is_empty(),
+            ..PolicyPaths::default()
+        };
         tracker
-            .update(source, &local, &VipView::unmapped(), now)
+            .update(source, &local, &VipView::unmapped(), policies, now)
             .services[&id]
             .local_path
     }
@@ -294,6 +319,7 @@ mod tests {
             &SourceState::default(),
             &local,
             &VipView::unmapped(),
+            PolicyPaths::default(),
             Instant::now(),
         );
 

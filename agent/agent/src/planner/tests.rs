@@ -55,6 +55,7 @@ fn fixture() -> Fixture {
         controller_input,
         save_ports: watch::Sender::new(None),
         ports_problem: watch::Sender::new(None),
+        policy_paths: watch::Sender::default(),
     };
 
     let planner = KubernetesPlanner {

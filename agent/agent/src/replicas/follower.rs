@@ -159,6 +159,7 @@ fn connected(gateways: &BTreeMap<String, GatewayStatus>) -> Vec<ConnectedGateway
         selects_endpoints: status.selects_endpoints,
         keeps_connections: status.keeps_connections,
         knows_paths: status.knows_paths,
+        filters_clients: status.filters_clients,
         config_version: status.version.clone().unwrap_or_default(),
         problems: status.problems.clone(),
         drained_connections: connections_to_wire(&status.drained_connections),

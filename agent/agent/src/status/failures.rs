@@ -87,6 +87,8 @@ impl StatusPage {
                 FailureKind::ZoneWithoutGateway,
                 self.zones_without_gateway(),
             ),
+            (FailureKind::FailoverRestricted, self.restricted_failovers()),
+            (FailureKind::ConnectionsDirect, self.direct_active_exports()),
             (FailureKind::LinkLossy, self.lossy_links()),
             (FailureKind::TermConflict, self.term_conflicts()),
             (

@@ -9,6 +9,8 @@ use agent_kubernetes::write_errors::WriteErrors;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
+use crate::planner::PolicyPaths;
+
 /// The sources of the status.
 #[derive(Debug, Clone)]
 pub struct KubernetesStatus {
@@ -24,6 +26,8 @@ pub struct KubernetesStatus {
     pub prefers_zones: bool,
     /// Why some imported ports have no gateway port.
     pub ports_problem: watch::Receiver<Option<String>>,
+    /// The effects of policies on failover and on local connections.
+    pub(crate) policy_paths: watch::Receiver<PolicyPaths>,
     /// Why pods cannot resolve names under `clusterset.local`.
     pub dns_problem: watch::Receiver<Option<String>>,
     /// Why the copy of the identity files is out of date.

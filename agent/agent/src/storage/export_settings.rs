@@ -7,6 +7,7 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 
 use agent_exports::SavedSettings;
+use agent_translate::failover::LastPods;
 use agent_view::Learned;
 use federation_client::last_known_good::MAX_FILE;
 use federation_kit::drain::DrainWatcher;
@@ -30,6 +31,9 @@ pub struct SavedExports {
     /// They rank the exporters until the gateways report again, and have the ramp-ups.
     #[serde(default)]
     pub links: BTreeMap<ClusterId, Link>,
+    /// Policies select them by labels that their Service may lack.
+    #[serde(default)]
+    pub last_pods: LastPods,
 }
 
 /// Empty if there are none that can be read. Blocking.

@@ -17,6 +17,7 @@ mod envoy;
 mod envoy_connections;
 mod envoy_inbound;
 mod envoy_trust;
+mod failover_policies;
 mod features;
 mod gateway_control;
 mod gateway_control_tls;

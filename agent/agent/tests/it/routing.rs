@@ -2,6 +2,7 @@
 
 mod destination_rules;
 mod external;
+mod failover;
 mod gateway_api;
 mod pools;
 

@@ -45,6 +45,10 @@ impl<'a> AffectedPods<'a> {
             }
         }
 
+        for change in ir.failover_classes().changes(last.failover_classes()) {
+            namespaces.extend(change.values().map(|class| &class.namespace));
+        }
+
         let classes = changed_keys(last.client_backends(), ir.client_backends());
         namespaces.extend(classes.map(|class| &class.namespace));
         if !routes.is_empty() {

@@ -1,11 +1,11 @@
-//! Patches of a gateway's configuration. A patch adds or replaces routes and listeners. All other
-//! changes are rare, and are sent as a whole configuration.
+//! Patches of a gateway's configuration. A patch adds or replaces routes and listeners, and changes
+//! the groups of pods. All other changes are rare, and are sent as a whole configuration.
 
 use agent_data_plane::{GatewayConfig, ServicePortId};
 use federation_api::convert::{ConvertError, field};
 use federation_model::SharedMap;
 
-use super::{egress_listener, ingress_route};
+use super::{client_access, egress_listener, ingress_route};
 use crate::gateway as wire;
 
 type Routes<T> = SharedMap<ServicePortId, T>;
@@ -28,19 +28,21 @@ pub fn is_possible(base: &GatewayConfig, next: &GatewayConfig) -> bool {
         drains,
         withheld_endpoints,
         active_exports,
+        clients,
     } = base;
 
     (trust, peers, paths) == (&next.trust, &next.peers, &next.paths)
         && (drains, withheld_endpoints) == (&next.drains, &next.withheld_endpoints)
         && *active_exports == next.active_exports
+        && (&clients.tcp, &clients.udp) == (&next.clients.tcp, &next.clients.udp)
         && keeps_all(ingress, &next.ingress)
         && keeps_all(egress, &next.egress)
         && keeps_all(udp_ingress, &next.udp_ingress)
         && keeps_all(udp_egress, &next.udp_egress)
 }
 
-/// The routes and listeners of `next` that are missing or different in `base`. Leaves the versions
-/// empty.
+/// The routes and listeners of `next` that are missing or different in `base`, and the addresses
+/// with other groups. Leaves the versions empty.
 pub fn between(base: &GatewayConfig, next: &GatewayConfig) -> wire::GatewayConfig {
     fn changed<'a, T: PartialEq, W: From<(&'a ServicePortId, &'a T)>>(
         base: &'a Routes<T>,
@@ -56,6 +58,9 @@ pub fn between(base: &GatewayConfig, next: &GatewayConfig) -> wire::GatewayConfi
         egress: changed(&base.egress, &next.egress),
         udp_ingress: changed(&base.udp_ingress, &next.udp_ingress),
         udp_egress: changed(&base.udp_egress, &next.udp_egress),
+        pod_groups: (next.clients.groups.changes(&base.clients.groups))
+            .map(|change| client_access::groups_to_wire(change.key, change.after))
+            .collect(),
         ..wire::GatewayConfig::default()
     }
 }
@@ -96,5 +101,7 @@ pub fn apply(
         usize::MAX,
         egress_listener,
     )?);
+
+    client_access::update_groups(&mut next.clients, patch.pod_groups)?;
     Ok(next)
 }

@@ -96,6 +96,9 @@ pub struct WatchRequest {
     /// Whether it understands `GatewayConfig.paths`, and the tag of a cluster in a server name.
     #[prost(bool, tag = "6")]
     pub knows_paths: bool,
+    /// Whether it applies `GatewayConfig.client_filters`. Otherwise, a port with a filter has no targets in other clusters.
+    #[prost(bool, tag = "7")]
+    pub filters_clients: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GatewayConfig {
@@ -141,6 +144,57 @@ pub struct GatewayConfig {
     /// The agent has just started, and has not yet asked the other exporters of these services for a later promotion.
     #[prost(bool, tag = "16")]
     pub awaits_peers: bool,
+    /// Which local clients may use an entry of `egress`, or of `udp_egress`. A port without filters admits all clients.
+    #[prost(message, repeated, tag = "17")]
+    pub client_filters: ::prost::alloc::vec::Vec<PortFilters>,
+    #[prost(message, repeated, tag = "18")]
+    pub udp_client_filters: ::prost::alloc::vec::Vec<PortFilters>,
+    /// The pods in the groups that these filters name. A patch has only the changed addresses.
+    #[prost(message, repeated, tag = "19")]
+    pub pod_groups: ::prost::alloc::vec::Vec<PodGroups>,
+}
+/// What the policies of a local Service mean for a port of the import with its name.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PortFilters {
+    #[prost(string, tag = "1")]
+    pub namespace: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub service: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub port: u32,
+    /// A client must be in each of these sets to reach the targets in this cluster.
+    #[prost(message, repeated, tag = "4")]
+    pub local: ::prost::alloc::vec::Vec<ClientSet>,
+    /// The same for the targets in other clusters.
+    #[prost(message, repeated, tag = "5")]
+    pub remote: ::prost::alloc::vec::Vec<ClientSet>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ClientSet {
+    /// If present, the set also has all clients outside this group.
+    #[prost(uint32, optional, tag = "1")]
+    pub only_for: ::core::option::Option<u32>,
+    /// A group.
+    #[prost(uint32, optional, tag = "2")]
+    pub pods: ::core::option::Option<u32>,
+    #[prost(message, repeated, tag = "3")]
+    pub addresses: ::prost::alloc::vec::Vec<AddressRange>,
+}
+/// Includes both ends.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AddressRange {
+    #[prost(string, tag = "1")]
+    pub first: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub last: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PodGroups {
+    #[prost(string, tag = "1")]
+    pub address: ::prost::alloc::string::String,
+    /// Empty only in a patch: the address has left all groups.
+    #[prost(uint32, repeated, tag = "2")]
+    pub groups: ::prost::alloc::vec::Vec<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CompletedDrain {

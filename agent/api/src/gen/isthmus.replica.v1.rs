@@ -45,6 +45,8 @@ pub struct ConnectedGateway {
     pub drained_connections: ::prost::alloc::vec::Vec<
         crate::gateway::DrainedConnections,
     >,
+    #[prost(bool, tag = "9")]
+    pub filters_clients: bool,
 }
 /// What all replicas need to know. A message has only what is new on its stream.
 #[derive(Clone, PartialEq, ::prost::Message)]

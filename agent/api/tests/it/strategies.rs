@@ -219,6 +219,7 @@ pub(crate) fn gateway_config() -> impl Strategy<Value = GatewayConfig> {
                 drains: BTreeMap::new(),
                 withheld_endpoints: BTreeSet::new(),
                 active_exports: Default::default(),
+                clients: Default::default(),
             },
         )
 }

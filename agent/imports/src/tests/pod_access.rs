@@ -32,7 +32,7 @@ fn plan_with(spec: &str, local: &str, mode: AddressMode, access: ServiceAccess) 
         pod_access: PodAccess {
             mode,
             services,
-            gateway_zones: None,
+            ..PodAccess::default()
         },
         ..config("east")
     };
@@ -49,8 +49,7 @@ fn access(local_path: LocalPath) -> ServiceAccess {
     ServiceAccess {
         cluster_ips: vec![CLUSTER_IP.parse().unwrap()],
         local_path,
-        only_family: None,
-        withheld: None,
+        ..ServiceAccess::default()
     }
 }
 
@@ -112,7 +111,7 @@ fn clients_of_isolated_pods_get_no_address_of_another_family() {
             cluster_ips: vec![v4, v6],
             local_path: LocalPath::Direct,
             only_family,
-            withheld: None,
+            ..ServiceAccess::default()
         };
         access.addresses(CLUSTER_IPS, Vec::new(), false)
     };
@@ -222,7 +221,7 @@ fn names_resolve_to_vips_beside_an_earlier_release() {
     let earlier = PodAccess {
         mode: AddressMode::ClusterIp { keep_vips: false },
         services,
-        gateway_zones: None,
+        ..PodAccess::default()
     }
     .for_earlier_release();
 

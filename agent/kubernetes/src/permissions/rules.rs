@@ -26,6 +26,7 @@ const CERTIFICATES: &str = "certificates.k8s.io";
 const ADMISSION: &str = "admissionregistration.k8s.io";
 
 const LOCAL_ADDRESSES: &str = "only the addresses of pods and nodes may use imports";
+const CNI_POLICIES: &str = "neither the gateways nor a failover may bypass them";
 const LOGINS: &str = "lets users log in";
 const ELECTION: &str = "elects the leader among the replicas";
 const WEBHOOK_CA: &str = "publishes the certificate of the webhook";
@@ -85,6 +86,16 @@ pub const RULES: &[Rule] = &[
         "makes its role the owner of failover endpoints, so that they end with the installation",
     )
     .named(RELEASE_ROLE),
+    rule(Cluster, "cilium.io", "ciliumnetworkpolicies", READ, CNI_POLICIES),
+    rule(Cluster, "cilium.io", "ciliumclusterwidenetworkpolicies", READ, CNI_POLICIES),
+    rule(Cluster, "crd.projectcalico.org", "networkpolicies", READ, CNI_POLICIES),
+    rule(Cluster, "crd.projectcalico.org", "globalnetworkpolicies", READ, CNI_POLICIES),
+    rule(Cluster, "crd.antrea.io", "networkpolicies", READ, CNI_POLICIES),
+    rule(Cluster, "crd.antrea.io", "clusternetworkpolicies", READ, CNI_POLICIES),
+    rule(Cluster, "networking.k8s.aws", "clusternetworkpolicies", READ, CNI_POLICIES),
+    rule(Cluster, "policy.networking.k8s.io", "adminnetworkpolicies", READ, CNI_POLICIES),
+    rule(Cluster, "policy.networking.k8s.io", "baselineadminnetworkpolicies", READ, CNI_POLICIES),
+    rule(Cluster, "policy.networking.k8s.io", "clusternetworkpolicies", READ, CNI_POLICIES),
     rule(Cluster, MCS, "serviceexports", READ, "reads which Services are exported"),
     rule(Cluster, MCS, "serviceexports/status", &["patch"], "sets the conditions of exports"),
     rule(Cluster, MCS, "serviceimports", WRITE, "writes the imported services"),

@@ -5,6 +5,7 @@
 //! exports need, some kinds are written by the controller as well (`agent_mcs::observed`), and some
 //! locate the gateways or the sidecars.
 
+mod cni_policy;
 mod export;
 mod import;
 mod managed;
@@ -86,6 +87,7 @@ pub(super) fn kinds() -> impl Iterator<Item = KindRef> {
     special
         .into_iter()
         .chain(TABLE_KINDS.iter().map(|kind| -> KindRef { kind }))
+        .chain(cni_policy::KINDS.iter().map(|kind| -> KindRef { kind }))
 }
 
 /// Inserts an object; returns whether that changed anything.

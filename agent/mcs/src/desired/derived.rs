@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use agent_imports::pod_access::{AddressMode, LocalPath, Withheld, prefers_zone};
+use agent_imports::pod_access::{AddressMode, Withheld, prefers_zone};
 use federation_model::export::{Protocol, SessionAffinity};
 use federation_model::{ExportKind, Import, ServiceId, ServicePort};
 
@@ -68,7 +68,7 @@ pub(super) fn derived(
         (DerivedKind::ClusterIp, Vec::new())
     };
 
-    let is_direct = access.local_path != LocalPath::Gateway;
+    let is_direct = access.local_path.is_direct();
     let session_affinity = service.import.session_affinity;
     let prefers_zone = input.plan.pod_access.gateway_zones.is_some()
         && prefers_zone(service.import.traffic_distribution.as_deref());

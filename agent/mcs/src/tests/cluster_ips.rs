@@ -35,8 +35,7 @@ fn assign_cluster_ip(input: &mut Input, local_path: LocalPath) {
     let access = ServiceAccess {
         cluster_ips: vec!["10.96.0.9".parse().unwrap()],
         local_path,
-        only_family: None,
-        withheld: None,
+        ..ServiceAccess::default()
     };
 
     Arc::make_mut(&mut input.plan)

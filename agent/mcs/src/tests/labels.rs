@@ -4,7 +4,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_imports::pod_access::RemotePorts;
+use agent_imports::pod_access::{FailoverClients, RemotePorts, ServiceAccess};
 use agent_objects::service_labels::{Decision, ExportDecision, Obstacle};
 use federation_model::ServiceId;
 use federation_model::export::Protocol;
@@ -133,6 +133,22 @@ fn gateways_are_listed_only_without_a_local_pod_and_with_a_remote_target() {
 
     cluster.labels.failover = None;
     assert_eq!(cluster.reconcile(), None);
+    assert_eq!(cluster.forwarded(), None);
+}
+
+#[test]
+fn service_with_a_policy_that_the_gateways_cannot_evaluate_gets_no_endpoints() {
+    let mut cluster = Cluster::new();
+    cluster.has_ready_pod = false;
+    let access = ServiceAccess {
+        failover: FailoverClients::None,
+        ..ServiceAccess::default()
+    };
+    let plan = Arc::make_mut(&mut cluster.input.plan);
+    plan.pod_access.services.insert(echo(), access);
+
+    let unsupported = FailoverState::Unsupported(Obstacle::UnevaluatedPolicy);
+    assert_eq!(cluster.reconcile(), Some(unsupported));
     assert_eq!(cluster.forwarded(), None);
 }
 

@@ -14,6 +14,8 @@ pub enum Obstacle {
     /// Clients outside the cluster would appear as nodes, and get the identity of the gateways.
     ExternalAddress,
     NodeLocal,
+    /// The east-west gateways would bypass it.
+    UnevaluatedPolicy,
     /// Its name would lead to a standby or to the active cluster, depending on the local pods.
     ManualFailover,
 }
@@ -29,6 +31,9 @@ impl fmt::Display for Obstacle {
                  would get the identity of this cluster"
             }
             Self::NodeLocal => "the Service has internalTrafficPolicy: Local",
+            Self::UnevaluatedPolicy => {
+                "a network policy that the east-west gateways cannot evaluate may select its pods"
+            }
             Self::ManualFailover => {
                 "the service has one active cluster (isthmus.dev/failover: Manual), and the \
                  Service has a selector"

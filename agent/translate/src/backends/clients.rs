@@ -1,4 +1,5 @@
-//! The backends of clients that follow other DestinationRules or TCP routes than all others.
+//! The backends of clients that follow other DestinationRules or TCP routes than all others, or
+//! that may fail over while others may not.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -44,8 +45,24 @@ impl Context<'_> {
                 .chain(selected)
                 .collect();
 
-            for class in self.classes_in(namespaces, classes) {
-                let backends = self.port_backends(&id, headless, class.client());
+            let mut own = self.classes_in(namespaces, classes);
+            // A TCP route can lead to a guarded port.
+            if self.routing.tcp.contains_key(&(id.domain, service.clone())) {
+                let admitted = classes.keys().filter(|it| !it.failover_ports.is_empty());
+                own.extend(admitted.cloned());
+            } else if self.guards.ports.contains(&id.port) {
+                let admitted = classes
+                    .keys()
+                    .filter(|it| it.failover_ports.contains(&id.port));
+                own.extend(admitted.cloned());
+            }
+
+            for class in own {
+                let context = Context {
+                    failover_ports: &class.failover_ports,
+                    ..*self
+                };
+                let backends = context.port_backends(&id, headless, class.client());
                 all.extend(backends.into_iter().map(|it| (class.clone(), Arc::new(it))));
             }
         }

@@ -5,11 +5,15 @@ use std::sync::Arc;
 
 use agent_data_plane::Trust;
 use agent_ir::memo::{Derived, KeySet, Memo, is_new};
-use agent_ir::{Backend, BackendId, Backends, Catalog, ClusterLocality, Origin, WorkloadsByKey};
+use agent_ir::{
+    Backend, BackendId, Backends, Catalog, ClusterLocality, FailoverClasses, Origin, Workload,
+    WorkloadsByKey,
+};
 use agent_policy::{Client, ClientClass, DestinationRules, Domain, Routing, StreamRule};
 use federation_model::{ClusterId, ServiceId, SharedMap};
 
 use super::headless::HeadlessPods;
+use crate::failover::proxies::{Ports, ProxyGuards};
 use crate::ingress::contents::Contents;
 use crate::translator::Context;
 
@@ -33,7 +37,10 @@ struct Basis {
     headless_ports: Arc<BTreeSet<BackendId>>,
     trust: Arc<Trust>,
     localities: Arc<BTreeMap<ClusterId, ClusterLocality>>,
+    guarded_ports: Arc<Ports>,
 }
+
+type FailoverBasis = (Arc<DestinationRules>, ProxyGuards);
 
 /// The backends of local and imported services.
 #[derive(Debug, Default)]
@@ -46,8 +53,12 @@ pub(crate) struct BackendTable {
     basis: Option<Basis>,
     /// What the exceptions depend on in addition.
     client_basis: Option<(KeySet<ClientClass>, Arc<Contents>)>,
+    by_labels: Derived<WorkloadsByKey, ClientClass, (), Arc<DestinationRules>>,
+    pub(crate) failover_classes: Derived<WorkloadsByKey, Arc<str>, ClientClass, FailoverBasis>,
+    by_failover: Derived<FailoverClasses, ClientClass>,
+    class_basis: Option<[KeySet<ClientClass>; 2]>,
     /// The classes of all pods in the mesh.
-    pub(crate) classes: Derived<WorkloadsByKey, ClientClass, (), Arc<DestinationRules>>,
+    pub(crate) classes: KeySet<ClientClass>,
     pub(crate) headless: HeadlessPods,
     /// For clients without rules of their own.
     pub(crate) common: Backends,
@@ -65,14 +76,7 @@ impl BackendTable {
         let input = (Arc::clone(context.catalog), Arc::clone(context.routing));
         let headless_ports = self.headless_ports.get(input, |_| context.headless_ports());
 
-        let classes = self.classes.update_with(
-            Arc::clone(&rules.destinations),
-            context.workloads.by_key(),
-            |rules, _, pod| {
-                let is_member = pod.mode.has_proxy() || pod.mode.is_ambient();
-                is_member.then(|| (rules.class(&pod.namespace, &pod.labels), ()))
-            },
-        );
+        let classes = self.update_classes(context, &rules.destinations);
 
         let mut stale = self.stale_services(context, &rules);
         let all_services = || context.catalog.services.keys().map(|(_, id)| id.clone());
@@ -81,6 +85,7 @@ impl BackendTable {
             headless_ports: Arc::clone(&headless_ports),
             trust: Arc::clone(&context.clusterset.trust),
             localities: Arc::clone(&context.clusterset.localities),
+            guarded_ports: Arc::clone(&context.guards.ports),
         };
         if is_new(&mut self.basis, basis) {
             stale.extend(all_services());
@@ -106,6 +111,38 @@ impl BackendTable {
             };
             self.exceptions.set(service, backends);
         }
+    }
+
+    fn update_classes(
+        &mut self,
+        context: &Context<'_>,
+        rules: &Arc<DestinationRules>,
+    ) -> KeySet<ClientClass> {
+        let pods = context.workloads.by_key();
+        let by_labels = self
+            .by_labels
+            .update_with(Arc::clone(rules), pods, |rules, _, pod| {
+                is_member(pod).then(|| (rules.class(&pod.namespace, &pod.labels), ()))
+            });
+
+        let basis = (Arc::clone(rules), context.guards.clone());
+        let by_pod = self
+            .failover_classes
+            .update_with(basis, pods, |(rules, guards), key, pod| {
+                Some((Arc::clone(key), failover_class(pod, rules, guards)?))
+            });
+        let by_failover = self
+            .by_failover
+            .update(&by_pod, |_, class| [(class.clone(), ())]);
+
+        if is_new(
+            &mut self.class_basis,
+            [by_labels.clone(), by_failover.clone()],
+        ) {
+            self.classes = by_labels;
+            self.classes.extend(by_failover);
+        }
+        self.classes.clone()
     }
 
     /// The services whose endpoints or catalog entries have changed, and those with TCP routes to
@@ -156,6 +193,30 @@ impl BackendTable {
                 .replace_group(|id| id.compare_service(domain, service), backends);
         }
     }
+}
+
+fn is_member(pod: &Workload) -> bool {
+    pod.mode.has_proxy() || pod.mode.is_ambient()
+}
+
+/// `None` unless the pod is in the mesh, and a guard admits it.
+fn failover_class(
+    pod: &Workload,
+    rules: &DestinationRules,
+    guards: &ProxyGuards,
+) -> Option<ClientClass> {
+    if !is_member(pod) {
+        return None;
+    }
+
+    let ports = guards.admitted_ports(pod);
+    if ports.is_empty() {
+        return None;
+    }
+
+    let mut class = rules.class(&pod.namespace, &pod.labels);
+    class.failover_ports = ports.into();
+    Some(class)
 }
 
 fn routed_from(catalog: &Catalog, rules: &Rules) -> BTreeMap<ServiceId, BTreeSet<ServiceId>> {

@@ -42,7 +42,13 @@ impl Context<'_> {
     ) -> BTreeMap<String, Arc<IngressGateway>> {
         let lists = EndpointLists::default();
         let gateways = planned.gateways.iter().filter_map(|(key, planned)| {
-            let gateway = self.ingress_gateway((key, planned), external, policies, &lists)?;
+            let context = Context {
+                failover_ports: &self
+                    .guards
+                    .admitted_ports_of(&planned.members, self.workloads),
+                ..*self
+            };
+            let gateway = context.ingress_gateway((key, planned), external, policies, &lists)?;
             Some((
                 format!("{}/{}", key.namespace, planned.deployment),
                 Arc::new(gateway),

@@ -162,7 +162,9 @@ fn by_namespace(
     all
 }
 
-fn named_services<T: Selective>(policies: &ByNamespace<T>) -> impl Iterator<Item = ServiceId> {
+pub(crate) fn named_services<T: Selective>(
+    policies: &ByNamespace<T>,
+) -> impl Iterator<Item = ServiceId> {
     policies.iter().flat_map(|(namespace, named)| {
         let names = named
             .values()

@@ -13,6 +13,7 @@ use super::scoped::ExternalInput;
 use super::{Context, Input};
 use crate::MeshSettings;
 use crate::backends::client_tls::{SecretErrors, used_secrets};
+use crate::failover::proxies::Ports;
 use crate::ingress::backends::class;
 use crate::ingress::contents::{Contents, References};
 use crate::ingress::planner::{GatewayInput, GatewayPlanner};
@@ -44,6 +45,9 @@ struct Basis {
     localities: Arc<BTreeMap<ClusterId, ClusterLocality>>,
     contents: Arc<Contents>,
     policies: Vec<Arc<EffectivePolicies>>,
+    guarded_ports: Arc<Ports>,
+    /// For each gateway.
+    failover_ports: Vec<Ports>,
 }
 
 /// The Secrets and ConfigMaps that gateways and sidecars need.
@@ -104,7 +108,12 @@ impl GatewaySteps {
         policies: &Policies,
     ) -> Gateways {
         let classes = plan.ingresses.gateways.iter().filter_map(class);
+        let members = plan.ingresses.gateways.values().map(|it| &it.members);
+        let failover_ports =
+            members.map(|it| context.guards.admitted_ports_of(it, context.workloads));
         let basis = Basis {
+            guarded_ports: Arc::clone(&context.guards.ports),
+            failover_ports: failover_ports.collect(),
             ingresses: Arc::clone(&plan.ingresses),
             services: context.external_input(),
             localities: Arc::clone(&context.clusterset.localities),

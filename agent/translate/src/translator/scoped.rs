@@ -88,7 +88,7 @@ impl ScopedSteps {
         let key = (
             self.backends.exceptions.clone(),
             context.external_input(),
-            self.backends.classes.table().clone(),
+            self.backends.classes.clone(),
             contents.clone(),
         );
         ScopedTables {
@@ -119,6 +119,7 @@ impl ScopedSteps {
                 }),
             backends,
             rules,
+            failover_classes: self.backends.failover_classes.table().clone(),
             external,
         }
     }

@@ -26,6 +26,7 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(5);
 /// Loads the stored list, if there is one.
 pub(super) fn restore(proxy: &ProxyState, store: &Store) {
     match store.load_local_addresses() {
+        Ok(None) => {}
         Ok(listed) => replace(proxy, listed),
         Err(error) => {
             tracing::warn!(error = %chain(&error), "cannot read the stored addresses of pods and nodes")
@@ -129,7 +130,7 @@ fn parse_ranges(ranges: &[String]) -> impl Iterator<Item = IpNet> {
 
 fn replace(proxy: &ProxyState, listed: Option<BTreeSet<IpNet>>) {
     let is_restricted = listed.is_some();
-    proxy.local_clients.listed.send_replace(listed);
+    proxy.local_clients.replace(listed);
     proxy.metrics.imports_restricted.set(is_restricted.into());
 }
 

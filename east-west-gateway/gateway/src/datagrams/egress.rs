@@ -24,6 +24,7 @@ use super::link::Link;
 use crate::access_log::LoggedConnection;
 use crate::egress::clients;
 use crate::egress::peer_watchdog::watch_peer;
+use crate::egress::policies::ImportClient;
 use crate::egress::upstream::{connect_first, peer_of};
 use crate::listen::ACCEPT_PAUSE;
 use crate::listen::ingress::refusal;
@@ -142,13 +143,22 @@ impl Listener {
     }
 
     fn has_filled_unlisted_queue(&self, client: Client, session: &mpsc::Sender<Bytes>) -> bool {
-        MAX_WAITING - session.capacity() >= MAX_WAITING_UNLISTED
-            && !self.proxy.local_clients.allows(client.address)
+        if MAX_WAITING - session.capacity() < MAX_WAITING_UNLISTED {
+            return false;
+        }
+
+        let import_client = ImportClient {
+            transport: Transport::Udp,
+            port: &self.port,
+            address: client.address.ip(),
+        };
+        !self.proxy.local_clients.allows(client.address)
+            || (self.proxy.current()).is_some_and(|it| import_client.awaits_groups(&it.config))
     }
 }
 
 async fn run(proxy: Arc<ProxyState>, port: ServicePortId, address: SocketAddr, client: Link) {
-    let admitted = clients::admit(&proxy, &proxy.udp_permits, address).await;
+    let admitted = clients::admit(&proxy, &proxy.udp_permits, Transport::Udp, &port, address).await;
     let log = proxy.log_egress(address, Transport::Udp, &port);
     let _permit = match admitted {
         Ok(permit) => permit,
@@ -160,6 +170,8 @@ async fn run(proxy: Arc<ProxyState>, port: ServicePortId, address: SocketAddr, c
             tracked.log = log;
             super::relay(&proxy, Direction::Egress, [client, server], tracked).await
         }
+        // That is no failure of the service.
+        Err(reason @ RefusalReason::PolicyDenied) => proxy.record_refusal(&log, reason),
         Err(reason) => {
             proxy.record_refusal(&log, reason);
             let key = proxy.traffic_key(address, &port.service, None, TrafficProtocol::Udp);
@@ -178,14 +190,13 @@ async fn connect(
 ) -> Result<(Link, TrackedConnection), RefusalReason> {
     let started = Instant::now();
     let applied = proxy.current().ok_or(RefusalReason::NotReady)?;
-    let import = applied
-        .config
-        .udp_egress
-        .get(port)
-        .ok_or(RefusalReason::UnknownName)?;
-    if import.groups.is_empty() {
-        return Err(RefusalReason::NoEndpoint);
-    }
+    let import_client = ImportClient {
+        transport: Transport::Udp,
+        port,
+        address: client.ip(),
+    };
+    let import = import_client.listener(&applied.config)?;
+    let import = import.as_ref();
 
     let key = if import.sticky {
         ClientKey::of(client.ip())
@@ -217,6 +228,7 @@ async fn connect(
         let session = DatagramSession {
             direction: Direction::Egress,
             port: port.clone(),
+            client: Some(client.ip()),
             peer,
             to: target.address,
         };

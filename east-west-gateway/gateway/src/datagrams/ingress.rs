@@ -63,6 +63,7 @@ impl Opened {
         let endpoint = endpoint.ok_or(RefusalReason::NoEndpoint)?;
 
         let session = DatagramSession {
+            client: None,
             direction: Direction::Ingress,
             port: request.target.clone(),
             peer: Some(caller.clone()),

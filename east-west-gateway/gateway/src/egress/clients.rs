@@ -1,8 +1,8 @@
 //! Restricts the ports for imports to the pods and nodes of the cluster. Their clients have no
 //! certificate, and act as the cluster.
 //!
-//! The agent lists the addresses. Until the first list arrives, the gateway allows all clients,
-//! because not every agent has one.
+//! An agent on Kubernetes lists the addresses, and clients wait for its first list. With other
+//! agents, the gateway allows all clients.
 
 use std::collections::BTreeSet;
 use std::iter::successors;
@@ -10,13 +10,17 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use agent_data_plane::ServicePortId;
 use east_west_gateway_route::RefusalReason;
+use federation_kit::readiness::ReadinessGate;
 use ipnet::IpNet;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
+use super::policies::{self, ImportClient};
 use crate::permits::{Permit, Permits};
 use crate::proxy_state::ProxyState;
+use crate::transport::Transport;
 use crate::unverified::Step;
 
 /// How long the agent may lack a list before the gateway reports it. A starting agent has to read
@@ -33,10 +37,27 @@ pub(crate) struct LocalClients {
     pub(crate) listed: watch::Sender<Option<BTreeSet<IpNet>>>,
     /// Since when the agent says that it has no current list.
     pub(crate) outdated_since: Mutex<Option<Instant>>,
+    /// Held while the gateway awaits its first list.
+    first_list: Mutex<Option<ReadinessGate>>,
     denial: Mutex<Option<(IpAddr, Instant)>>,
 }
 
 impl LocalClients {
+    /// Allows only the configured ranges until [`Self::replace`], which releases `gate`.
+    pub(crate) fn await_first_list(&mut self, gate: ReadinessGate) {
+        self.listed.send_replace(Some(BTreeSet::new()));
+        self.first_list = Mutex::new(Some(gate));
+    }
+
+    /// `None` allows all clients.
+    pub(crate) fn replace(&self, listed: Option<BTreeSet<IpNet>>) {
+        self.listed.send_replace(listed);
+        *self
+            .first_list
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = None;
+    }
+
     pub(crate) fn allows(&self, client: SocketAddr) -> bool {
         let address = client.ip().to_canonical();
         let is_listed = |listed: &BTreeSet<IpNet>| {
@@ -96,6 +117,8 @@ impl LocalClients {
 pub(crate) async fn admit(
     proxy: &ProxyState,
     permits: &Permits,
+    transport: Transport,
+    port: &ServicePortId,
     client: SocketAddr,
 ) -> Result<Permit, RefusalReason> {
     let clients = &proxy.local_clients;
@@ -109,6 +132,14 @@ pub(crate) async fn admit(
             }
         }
     }
+
+    let import_client = ImportClient {
+        transport,
+        port,
+        address: client.ip(),
+    };
+    // Boxed, because the task of each connection would keep its memory.
+    Box::pin(policies::wait_for_groups(proxy, import_client, client)).await;
 
     permits
         .try_acquire(client.ip())

@@ -15,6 +15,7 @@ use federation_model::edge::TrafficProtocol;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
+use super::policies::ImportClient;
 use super::upstream::{Upstream, connect_first, dial_target};
 use super::{clients, peer_watchdog};
 use crate::access_log::LoggedConnection;
@@ -105,7 +106,14 @@ pub(super) async fn handle(proxy: Arc<ProxyState>, accepted: Accepted, port: Ser
         stream: mut client,
         client: address,
     } = accepted;
-    let admitted = clients::admit(&proxy, &proxy.egress_permits, address).await;
+    let admitted = clients::admit(
+        &proxy,
+        &proxy.egress_permits,
+        Transport::Tcp,
+        &port,
+        address,
+    )
+    .await;
     let local = LocalClient {
         address,
         port: &port,
@@ -154,14 +162,13 @@ async fn connect(
 ) -> Result<ConnectedUpstream, RefusalReason> {
     let LocalClient { address, port, .. } = *local;
     let applied = proxy.current().ok_or(RefusalReason::NotReady)?;
-    let outbound = applied
-        .config
-        .egress
-        .get(port)
-        .ok_or(RefusalReason::UnknownName)?;
-    if outbound.groups.is_empty() {
-        return Err(RefusalReason::NoEndpoint);
-    }
+    let import_client = ImportClient {
+        transport: Transport::Tcp,
+        port,
+        address: address.ip(),
+    };
+    let outbound = import_client.listener(&applied.config)?;
+    let outbound = outbound.as_ref();
 
     let health = |target: &Target| proxy.health.status(Some(port), target);
     let key = if outbound.sticky {
@@ -196,12 +203,15 @@ async fn connect(
         proxy.health.record_success(None, target);
         let kind = ConnectionKind::Outbound {
             port: port.clone(),
+            client: address.ip(),
+            is_target_local: target.cluster == applied.config.trust.cluster,
             server: server.peer().cloned().map(Box::new),
         };
         let tracked = match proxy.tracker.register(kind) {
             Ok(tracked) => tracked,
             // The gateway was revoked during the handshake. Another one may still be trusted.
             Err(CloseReason::TrustWithdrawn) => continue,
+            Err(CloseReason::NoLongerAllowed(reason)) => return Err(reason),
             Err(_) => return Err(RefusalReason::UnknownName),
         };
 

@@ -1,6 +1,6 @@
 //! Types of tracked connections and the rules for closing them.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use agent_data_plane::{GatewayConfig, ServicePortId};
 use east_west_gateway_route::decide::check_relayed;
@@ -10,7 +10,9 @@ use federation_trust::BundleSet;
 use federation_trust::verify::VerifiedPeer;
 
 use crate::applied_config::AppliedConfig;
+use crate::egress::policies::ImportClient;
 use crate::metrics::Direction;
+use crate::transport::Transport;
 
 /// Type of a connection. Peers are boxed, because relayed connections have none.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,6 +36,9 @@ pub enum ConnectionKind {
     Outbound {
         /// The called service port.
         port: ServicePortId,
+        client: IpAddr,
+        /// Whether the target is in this cluster.
+        is_target_local: bool,
         /// The verified server; `None` for an endpoint in the same cluster.
         server: Option<Box<VerifiedPeer>>,
     },
@@ -50,6 +55,8 @@ pub struct DatagramSession {
     pub direction: Direction,
     /// The called service port.
     pub port: ServicePortId,
+    /// Set for a local client.
+    pub client: Option<IpAddr>,
     /// The verified gateway or workload on the other side; `None` for a local endpoint of a local
     /// client.
     pub peer: Option<VerifiedPeer>,
@@ -143,12 +150,26 @@ impl ConnectionKind {
             Self::Relayed { target } => {
                 check_relayed(&applied.config, target).map_err(CloseReason::NoLongerAllowed)
             }
-            Self::Outbound { port, server } => {
+            Self::Outbound {
+                port,
+                client,
+                is_target_local,
+                server,
+            } => {
                 let Some(import) = applied.config.egress.get(port) else {
                     return Err(CloseReason::NoLongerImported);
                 };
                 let server = server.as_deref();
                 server.map_or(Ok(()), check_peer)?;
+
+                let client = ImportClient {
+                    transport: Transport::Tcp,
+                    port,
+                    address: *client,
+                };
+                if !client.is_admitted(&applied.config, *is_target_local) {
+                    return Err(CloseReason::NoLongerAllowed(RefusalReason::PolicyDenied));
+                }
 
                 // The old primary may not have learned of the promotion.
                 let cluster = applied.config.trust.cluster_of(server.map(|it| &it.id));
@@ -159,6 +180,10 @@ impl ConnectionKind {
             }
             Self::Datagrams(session) => {
                 session.peer.as_ref().map_or(Ok(()), check_peer)?;
+                if !session.is_client_admitted(&applied.config) {
+                    return Err(CloseReason::NoLongerAllowed(RefusalReason::PolicyDenied));
+                }
+
                 if session.is_target_used(&applied.config)? {
                     Ok(())
                 } else {
@@ -170,6 +195,17 @@ impl ConnectionKind {
 }
 
 impl DatagramSession {
+    fn is_client_admitted(&self, config: &GatewayConfig) -> bool {
+        self.client.is_none_or(|address| {
+            let client = ImportClient {
+                transport: Transport::Udp,
+                port: &self.port,
+                address,
+            };
+            client.is_admitted(config, self.peer.is_none())
+        })
+    }
+
     /// Whether the local endpoint is ready, and only a drain keeps new clients from it.
     fn is_withheld(&self, config: &GatewayConfig) -> bool {
         let is_ready = config

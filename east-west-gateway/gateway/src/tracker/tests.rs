@@ -119,6 +119,8 @@ fn caller() -> ConnectionKind {
 
 fn outbound() -> ConnectionKind {
     ConnectionKind::Outbound {
+        client: [10, 0, 0, 9].into(),
+        is_target_local: false,
         port: target(),
         server: Some(gateway("east.lab").into()),
     }

@@ -6,20 +6,34 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use agent_api::gateway::AddressChanges;
 use agent_data_plane::GatewayConfig;
 use east_west_gateway_gateway::config::Config;
 use federation_kit::grpc::LocalAddr;
+use federation_testkit::addresses::unused_address;
 use federation_testkit::ca::Ca;
 use federation_testkit::eventually;
 use federation_trust::Identity;
+use tokio::net::TcpStream;
 use tokio::sync::watch;
 
 use crate::backends;
 use crate::clients::{TestClient, send_and_read};
 use crate::fake_agent::FakeAgent;
-use crate::fixture::{DEADLINE, TestGateway, TestPki, gateway_config, port, route};
+use crate::fixture::{
+    DEADLINE, TestGateway, TestPki, gateway_config, local, outbound, port, route,
+};
+use crate::relays::is_echoed;
 
 const AGENT: &str = "spiffe://west.lab/isthmus/agent";
+
+fn loopback() -> AddressChanges {
+    AddressChanges {
+        is_complete: true,
+        added: vec!["127.0.0.0/8".to_owned()],
+        ..AddressChanges::default()
+    }
+}
 
 /// The files of a pod and the state of its agent.
 struct Pod {
@@ -88,14 +102,10 @@ impl Pod {
     }
 
     async fn agent_as(&self, listen: SocketAddr, identity: Identity) -> FakeAgent {
-        FakeAgent::start_tls(
-            listen,
-            identity,
-            self.token.subscribe(),
-            &self.pki,
-            &self.config,
-        )
-        .await
+        let token = self.token.subscribe();
+        let agent = FakeAgent::start_tls(listen, identity, token, &self.pki, &self.config).await;
+        agent.addresses.send_replace(loopback());
+        agent
     }
 
     fn gateway_config(&self, agent: SocketAddr) -> Config {
@@ -292,4 +302,30 @@ async fn replaced_ca_file_takes_effect_immediately() {
     wait_connected(&gateway).await;
     agent.send_config("v2", &pod.config);
     gateway.wait_applied("v2").await;
+}
+
+#[tokio::test]
+async fn new_gateway_admits_no_client_and_is_not_ready_before_its_first_list() {
+    let mut pod = Pod::new().await;
+    let backend = backends::echo().await;
+    let import = SocketAddr::new(unused_address(), 18_080);
+    let listener = outbound(import.ip(), vec![vec![local(backend.address)]]);
+    pod.config
+        .egress
+        .insert(port("demo/echo", import.port()), listener);
+
+    let agent = pod.agent().await;
+    agent.addresses.send_replace(AddressChanges::default());
+    let mut config = pod.gateway_config(address(&agent));
+    config.limits.handshake_seconds = 1;
+    let gateway = TestGateway::start_with_config(&config).await;
+    gateway.wait_applied("v1").await;
+
+    let is_served = async || is_echoed(&mut TcpStream::connect(import).await.unwrap()).await;
+    assert!(!is_served().await);
+    assert!(!gateway.process.readiness.is_ready());
+
+    agent.addresses.send_replace(loopback());
+    gateway.ready().await;
+    assert!(is_served().await);
 }

@@ -11,6 +11,7 @@ mod agent_tls;
 mod assigned_ports;
 mod backends;
 mod balancer;
+mod client_filters;
 mod clients;
 mod config_source;
 mod datagrams;

@@ -70,6 +70,10 @@ impl Problem {
                 kind: FailureKind::TermConflict,
                 ..
             }) => "isthmus promote SERVICE CLUSTER".to_owned(),
+            Self::Local(LocalFailure {
+                kind: FailureKind::FailoverRestricted | FailureKind::ConnectionsDirect,
+                ..
+            }) => "kubectl get networkpolicies,authorizationpolicies -A".to_owned(),
             Self::TokenNeeded { cluster } => format!("isthmus token create --cluster {cluster}"),
             Self::ClockDiffers { .. } => "timedatectl status".to_owned(),
             Self::SharedCa { .. }

@@ -101,6 +101,7 @@ impl MtlsClient {
             accepts_patches: false,
             keeps_connections: true,
             knows_paths: true,
+            filters_clients: true,
         };
 
         let mut configs = agent

@@ -28,8 +28,8 @@ use crate::peer_health::PeerHealthTracker;
 use crate::planner::capabilities::Capability;
 use crate::planner::import_budget::ImportBudget;
 use crate::planner::{
-    Exports, KubernetesPlanner, LocalViewCache, MeshPlanner, Outputs, Planner, Publisher,
-    ViewTracker, own_gateways,
+    ClientAccessTracker, Exports, FilterSupport, KubernetesPlanner, LocalViewCache, MeshPlanner,
+    Outputs, Planner, Publisher, ViewTracker, own_gateways,
 };
 use crate::source::SourceState;
 use crate::status::StatusPage;
@@ -84,6 +84,10 @@ impl PlannerParts {
         let lists_endpoints = follow(Capability::SelectsEndpoints);
         let keeps_connections = follow(Capability::KeepsConnections);
         let knows_paths = follow(Capability::KnowsPaths);
+        let filter_support = FilterSupport {
+            is_assumed: follow(Capability::FiltersClients),
+            is_confirmed: Capability::FiltersClients.start(false, status.gateways.clone(), process),
+        };
 
         let stored = export_settings::load(&shared.data);
         let (saved, settings) = watch::channel(Some(stored.clone()));
@@ -188,6 +192,7 @@ impl PlannerParts {
             budget: self.budget,
             imports: agent_imports::ImportPlanner::default(),
             mesh,
+            client_access: ClientAccessTracker::new(stored.last_pods, filter_support),
             kubernetes,
             publisher,
             outputs,

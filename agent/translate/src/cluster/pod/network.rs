@@ -1,11 +1,12 @@
 //! The fields of a pod that a node proxy needs.
 
 use agent_inject::ambient::{CONDITION, WAIT_CONTAINER, has_proxy};
-use agent_ir::PodNetwork;
+use agent_ir::{NamedPort, PodNetwork};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::Deserialize;
 
 use super::{Metadata, Spec, Status};
+use crate::cluster::parse_protocol;
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -23,6 +24,7 @@ pub(super) struct Container {
 struct Port {
     name: String,
     container_port: i32,
+    protocol: String,
 }
 
 #[derive(Default, Deserialize)]
@@ -52,6 +54,17 @@ pub(super) struct Condition {
 }
 
 impl Container {
+    fn named_ports(&self) -> impl Iterator<Item = NamedPort> {
+        let named = self.ports.iter().filter(|port| !port.name.is_empty());
+        named.filter_map(|port| {
+            Some(NamedPort {
+                name: port.name.clone(),
+                protocol: parse_protocol(&port.protocol)?,
+                number: port.container_port.try_into().ok()?,
+            })
+        })
+    }
+
     fn probe_ports(&self) -> impl Iterator<Item = u16> {
         let Self {
             startup_probe,
@@ -102,6 +115,7 @@ pub(super) fn decode(metadata: &Metadata, spec: &Spec, status: &Status) -> PodNe
             .map(|(name, value)| (name.clone(), value.clone()))
             .collect(),
         probe_ports: containers().flat_map(Container::probe_ports).collect(),
+        named_ports: containers().flat_map(Container::named_ports).collect(),
         has_proxy: has_proxy(
             &metadata.labels,
             containers().map(|container| container.name.as_str()),
