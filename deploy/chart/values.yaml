@@ -428,7 +428,7 @@ sidecars:
   # Runs the webhook that adds sidecars. Ambient mode, ingress.enabled and sidecars.readSecrets imply it.
   enabled: false
   # Image with Envoy 1.40. CRI-O rejects a name without a registry.
-  image: docker.io/envoyproxy/envoy:distroless-v1.40.0
+  image: docker.io/envoyproxy/envoy:distroless-v1.40.2
   # CPU and memory of sidecars without annotations, as in a container. Default: requests of 50m (10m with compatibilityVersion 0.3)
   # and 48Mi, limits of 2 and 512Mi. requests.cpu also replaces the default of ingress gateways and waypoints, 100m.
   resources: {}

@@ -256,7 +256,7 @@ check_memory() {
 }
 
 # The chart's default image for sidecars.
-ENVOY_IMAGE=docker.io/envoyproxy/envoy:distroless-v1.40.0@sha256:23b72ac1fa94908b2ca7ebf194cc6083cd0d4913210c7d7453e4b2008ca26c84
+ENVOY_IMAGE=docker.io/envoyproxy/envoy:distroless-v1.40.2@sha256:09ca6f2140a61ad8df11779a4a30d52b48433d444466328494f9188c9c35eded
 
 # The release of the Gateway API. Its conformance suite rejects the CRDs of others.
 GATEWAY_API=v1.6.1

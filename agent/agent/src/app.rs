@@ -93,7 +93,7 @@ On Kubernetes, instead of [source] and [[gateways]]:
   name = "agent-1"                         # default: POD_NAME
 
   [sidecars]                               # sidecars for pods
-  proxy_image = "envoyproxy/envoy:distroless-v1.40.0"
+  proxy_image = "envoyproxy/envoy:distroless-v1.40.2"
   capture_image = "isthmus:0.5.0"          # contains nft
   outbound_traffic_policy = "ALLOW_ANY"    # REGISTRY_ONLY: they connect only to Services and pods of the mesh
   webhook = "0.0.0.0:15017"                # adds them to new pods

@@ -18,7 +18,7 @@ use tokio::process::{Child, Command};
 /// The path in `ISTHMUS_ENVOY`, or the one where `make envoy` installs Envoy.
 pub fn binary() -> PathBuf {
     let path = path_variable("ISTHMUS_ENVOY")
-        .unwrap_or_else(|| cache_directory().join("envoy-1.40.0/envoy"));
+        .unwrap_or_else(|| cache_directory().join("envoy-1.40.2/envoy"));
     assert!(
         path.is_file(),
         "no Envoy at {}: run `make envoy`, or set ISTHMUS_ENVOY",

@@ -7,7 +7,7 @@ use anyhow::{Context, bail};
 use crate::cache;
 
 /// The Envoy release that `make` fetches.
-pub const ENVOY_VERSION: &str = "1.40.0";
+pub const ENVOY_VERSION: &str = "1.40.2";
 
 /// The directory of one build.
 #[derive(Debug, Clone)]
