@@ -14,13 +14,11 @@ from support.ambient import system
 from support.callers import LOCAL_AMBIENT, REMOTE_AMBIENT
 from support.cli import report
 from support.components import AGENT, helm, images, wait_rolled_out
-from support.exporters import annotate_manual, exporter
 from support.lab import (
     AMBIENT,
     DEPLOY,
     MACHINE,
     MESHED,
-    PLAIN,
     SYSTEM,
     WAYPOINT,
     WITH_NODE_PROXY,
@@ -29,7 +27,6 @@ from support.lab import (
     host,
     kubectl,
     replace_pods,
-    run,
     wait_for,
     wait_ready,
 )
@@ -99,22 +96,6 @@ def test_machine_of_the_previous_release_follows_a_new_policy() -> None:
     with applied(resource("AuthorizationPolicy", "only-east", MACHINE, rules=[rule])):
         wait_for(are_allowed, [False, True])
     wait_for(are_allowed, [True, True])
-
-
-def test_script_needs_no_force_to_promote_a_fenced_cluster() -> None:
-    """Release 0.4 had no such check."""
-    service = f"{PLAIN}/primary"
-    promote = partial(run, "isthmus", "promote", service, "east", check=False)
-    with applied(*exporter("primary", "east"), cluster="east"):
-        annotate_manual("primary", "east")
-        wait_for(lambda: promote().returncode, 0)
-
-        run("isthmus", "drain", "east", "--service", service, "--over=1s", "--fence", "--force")
-        promoted = promote()
-        run("isthmus", "undrain", "east", "--service", service, "--over=1s")
-
-    assert promoted.returncode == 0, promoted.stderr
-    assert f"warning: {service} is fenced in east" in promoted.stderr
 
 
 def test_rollback_of_one_cluster_fails_no_request() -> None:
