@@ -9,7 +9,7 @@ NAME = r'"((?:[a-z]+\.)?isthmus\.dev/[\w-]+)"'
 # The names that users set. Each is a constant whose doc comment describes it.
 SECTIONS = {
     "Labels": [
-        "agent/objects/src/service_labels.rs",
+        "agent/objects/src/service_labels/labels.rs",
         "agent/inject/src/manifest.rs",
         "agent/inject/src/ambient.rs",
         "agent/policy/src/access/policies.rs",

@@ -37,6 +37,7 @@ mod health_checks;
 mod http_prober;
 pub mod injection;
 pub mod jwks;
+pub mod label_state;
 pub mod load;
 mod mesh;
 pub mod metrics;

@@ -16,6 +16,8 @@ mod zone_drains;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use agent_objects::names::Place;
+use agent_objects::service_labels::{CLUSTER_LOCAL, Labels};
 use agent_objects::{LocalObjects, Slices};
 use federation_model::active_cluster::ActiveCluster;
 use federation_model::export::{MAX_METADATA, Protocol};
@@ -95,6 +97,12 @@ fn derive_export(
     }
 
     let service = service.as_ref().ok_or(InvalidExport::NoService)?;
+    if Labels::of_service(service).is_regional() {
+        let field = format!("Service: {}", Place::Label.field(CLUSTER_LOCAL));
+        let problem = "is only, which forbids an export; remove the label or the ServiceExport";
+        return Err(invalid_field(field, problem));
+    }
+
     let default_spec = ServiceSpec::default();
     let spec = service.spec.as_ref().unwrap_or(&default_spec);
     let kind = export_kind(spec)?;

@@ -61,6 +61,8 @@ pub struct CatalogEntry {
     pub sticky: bool,
     /// Whether its endpoints can be in other clusters.
     pub spans_clusters: bool,
+    /// The ports whose endpoints stay local nevertheless.
+    pub local_ports: BTreeSet<NonZeroU16>,
     /// The keys for consistent hashing that the DestinationRule for all clients sets, by port and
     /// subset.
     pub hash_keys: BTreeMap<(NonZeroU16, Option<String>), HashKey>,

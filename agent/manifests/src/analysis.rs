@@ -7,10 +7,11 @@ use agent_objects::{GLOBAL_NAMESPACE, PeerAuthentication, Table};
 use agent_policy::{ISTIO_ROOT, RootNamespaces};
 use agent_translate::workloads::peer_authentication::PeerPolicies;
 use agent_translate::{MeshSettings, analysis};
+use serde_json::Value;
 
 use crate::merge::merge;
 use crate::object::{Contents, Found};
-use crate::yaml::{self, Diagnostic};
+use crate::yaml::{self, Diagnostic, Node};
 
 /// The result for some files.
 #[derive(Debug, Default)]
@@ -19,12 +20,18 @@ pub struct Analysis {
     pub objects: usize,
     /// By file and line.
     pub problems: Vec<Problem>,
-    /// The PeerAuthentications among them.
+    /// All documents, also those of other kinds. A List is replaced by its items.
+    pub manifests: Vec<Value>,
+    /// The PeerAuthentications among the objects.
     policies: Table<PeerAuthentication>,
     root: RootNamespaces,
 }
 
 impl Analysis {
+    pub fn has_peer_authentications(&self) -> bool {
+        !self.policies.is_empty()
+    }
+
     /// Whether the files require mTLS for a port of a pod with these labels.
     pub fn requires_mtls(
         &self,
@@ -44,11 +51,13 @@ pub fn analyze(files: &[(String, Vec<u8>)], mut settings: MeshSettings) -> Analy
     add_implied_roots(&mut settings);
     let mut problems = Vec::new();
 
+    let mut manifests = Vec::new();
     let mut found: Vec<(&str, Vec<Found>)> = Vec::new();
     for (name, bytes) in files {
         let contents = match yaml::documents(bytes) {
             Ok(mut documents) => {
                 documents.retain(|document| document.get("kind").is_some());
+                manifests.extend(documents.iter().flat_map(items));
                 Contents::of(&documents, &settings.cluster_domain)
             }
             Err(error) => error.into(),
@@ -82,8 +91,18 @@ pub fn analyze(files: &[(String, Vec<u8>)], mut settings: MeshSettings) -> Analy
     Analysis {
         objects: count,
         problems,
+        manifests,
         policies: objects.peer_authentications,
         root: settings.root,
+    }
+}
+
+/// The items of a List, or else the document itself.
+fn items(document: &Node) -> Vec<Value> {
+    let mut object = document.to_json();
+    match object.get_mut("items").map(Value::take) {
+        Some(Value::Array(items)) => items,
+        _ => vec![object],
     }
 }
 

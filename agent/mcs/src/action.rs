@@ -1,5 +1,6 @@
 //! The writes of the controller.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use federation_model::{Namespace, ServiceId};
@@ -49,6 +50,7 @@ pub enum Action {
         id: ServiceId,
         /// The uid of the Service, which owns the export.
         service_uid: String,
+        annotations: BTreeMap<String, String>,
     },
     /// Creates the namespace of an import. It fails if the namespace exists.
     CreateNamespace(Namespace),

@@ -1,9 +1,9 @@
 //! The Services of users that are exported by a label, or fail over under their own name.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use agent_exports::derive::cluster_ip_ports;
-use agent_objects::service_labels::{Decision, ExportDecision, Obstacle};
+use agent_objects::service_labels::{Decision, ExportDecision, Obstacle, metrics_ports};
 use federation_model::{IpFamily, ServicePort};
 use k8s_openapi::api::core::v1::Service;
 
@@ -12,6 +12,8 @@ use k8s_openapi::api::core::v1::Service;
 pub struct LabeledService {
     pub uid: String,
     pub export: ExportDecision,
+    /// The annotations of a new generated export.
+    pub export_annotations: BTreeMap<String, String>,
     /// `None` if no label asks for failover.
     pub failover: Option<Result<FailoverService, Obstacle>>,
 }
@@ -19,6 +21,7 @@ pub struct LabeledService {
 /// A Service that can fail over.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailoverService {
+    /// Without the ports for metrics.
     pub ports: Vec<ServicePort>,
     pub families: BTreeSet<IpFamily>,
     pub has_selector: bool,
@@ -39,8 +42,12 @@ impl LabeledService {
             .into_iter()
             .filter(|family| names.iter().any(|name| name == family.as_str()));
 
+        let metrics = metrics_ports(service);
+        let mut ports = cluster_ip_ports(spec).unwrap_or_default();
+        ports.retain(|port| !metrics.contains(&port.port));
+
         let failover = FailoverService {
-            ports: cluster_ip_ports(spec).unwrap_or_default(),
+            ports,
             families: families.collect(),
             has_selector: spec.selector.as_ref().is_some_and(|it| !it.is_empty()),
             has_ready_pod,
@@ -49,6 +56,7 @@ impl LabeledService {
         Some(Self {
             uid: service.metadata.uid.clone().unwrap_or_default(),
             export: decision.export,
+            export_annotations: BTreeMap::new(),
             failover: decision.failover.map(|result| result.map(|()| failover)),
         })
     }

@@ -83,8 +83,13 @@ pub fn render(action: &Action, observed: &ObservedObjects, now: &Time) -> Option
                 export::status(capabilities.exports?, id, conditions, existing, now),
             )
         }
-        Action::CreateExport { id, service_uid } => {
-            (false, export::body(capabilities.exports?, id, service_uid))
+        Action::CreateExport {
+            id,
+            service_uid,
+            annotations,
+        } => {
+            let version = capabilities.exports?;
+            (false, export::body(version, id, service_uid, annotations))
         }
         Action::CreateNamespace(name) => (false, namespace_body(name)),
         Action::ApplyProperty { name, value } => (false, property::body(name, value)),

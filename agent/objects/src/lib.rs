@@ -114,7 +114,7 @@ pub use network_policy::{IpBlock, NetworkPeer, NetworkPolicy, NetworkRule, PodPo
 pub use object_state::ObjectState;
 pub use peer_authentication::{PeerAuthentication, PeerMode};
 pub use resource::Resource;
-pub use service::DerivedService;
+pub use service::{DerivedService, SERVICE};
 pub use service_export::ServiceExport;
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use serde::{Deserialize, Serialize};
 
 use crate::serialize::{pairs, slices};
+use crate::service_labels::ServiceHistory;
 use crate::{
     AnyKind, BackendTlsPolicy, CniPolicies, DerivedService, FailoverPolicyResource, Gateway,
     GatewayClass, GrpcRoute, HttpRoute, IstioGateway, ListenerSet, NetworkPolicy, ObjectKey,
@@ -47,6 +48,10 @@ macro_rules! kinds {
             /// them.
             #[serde(default, with = "pairs")]
             pub derived_services: SharedMap<ServiceId, Arc<DerivedService>>,
+            /// What the labels of Services need of earlier objects. Only the `kubernetes` source has
+            /// it.
+            #[serde(default)]
+            pub service_history: ServiceHistory,
             /// The network policies that only the CNI can evaluate. Only the `kubernetes` source has
             /// them.
             #[serde(default)]

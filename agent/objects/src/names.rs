@@ -117,6 +117,11 @@ pub fn is_for_export(key: &str) -> bool {
     meant_setting(key).is_some_and(|setting| setting.kinds.contains(&"ServiceExport"))
 }
 
+/// Whether `key` is the setting `name`, or a misspelling of it.
+pub(crate) fn means(key: &str, name: &str) -> bool {
+    meant_setting(key).is_some_and(|setting| name.strip_prefix(PREFIX) == Some(setting.name))
+}
+
 /// Why `key` has no effect at this place on an object of `kind`.
 pub fn check_name(kind: &str, place: Place, key: &str) -> Option<Finding> {
     let name = key.strip_prefix(PREFIX);

@@ -119,7 +119,14 @@ impl Resource {
 
     /// Whether every API server has it. Other kinds come with CRDs.
     pub fn is_built_in(&self) -> bool {
-        matches!(self.group, "" | "discovery.k8s.io" | "networking.k8s.io")
+        matches!(
+            self.group,
+            "" | "admissionregistration.k8s.io"
+                | "apiregistration.k8s.io"
+                | "apps"
+                | "discovery.k8s.io"
+                | "networking.k8s.io"
+        )
     }
 }
 

@@ -11,6 +11,9 @@ use crate::{
     Document, FieldPath, Finding, Kind, LocalObjects, ObjectKey, Resource, Stored, checks,
 };
 
+/// The kind, for crates without the types of Kubernetes.
+pub const SERVICE: Resource = Resource::namespaced("", &["v1"], "Service", "Services");
+
 /// A Service that the agent has written for an import.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DerivedService {
@@ -23,7 +26,7 @@ pub struct DerivedService {
 }
 
 impl Kind for Service {
-    const RESOURCE: Resource = Resource::namespaced("", &["v1"], "Service", "Services");
+    const RESOURCE: Resource = SERVICE;
 
     fn decode(document: &Document<'_>) -> Result<Self, Finding> {
         let service: Self = document.parse_fast()?;

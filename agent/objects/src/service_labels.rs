@@ -1,33 +1,44 @@
 //! What the labels `isthmus.dev/export` and `isthmus.dev/cluster-local` mean for a Service. The
 //! label of the Service overrides the label of its namespace.
+//!
+//! Reading order: `labels` (their values) → [`Sign`] and [`evidence`] (which Services inherit
+//! nothing) → this file (the decision) → [`LabelInventory`] and [`ServiceHistory`] → [`preview`].
 
+pub mod evidence;
+mod history;
+mod inventory;
+mod labels;
+mod manifest;
 mod obstacle;
-
-use std::collections::BTreeMap;
+mod ports;
+pub mod preview;
+mod sign;
 
 use federation_model::{Namespace, ServiceId};
 use k8s_openapi::api::core::v1::{Service, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
+pub use self::history::ServiceHistory;
+pub use self::inventory::{KnownExport, LabelInventory};
+use self::labels::Value;
+pub use self::labels::{CLUSTER_LOCAL, EXPORT, Labels};
 pub use self::obstacle::Obstacle;
+pub use self::ports::{is_data_store_number, metrics_ports};
+pub use self::sign::Sign;
 use crate::Finding;
 use crate::names::Place;
-
-/// Label of namespaces and Services: `true` creates ServiceExports, `false` excludes a Service.
-pub const EXPORT: &str = "isthmus.dev/export";
-/// Label of namespaces and Services: with `failover`, a Service without a ready pod leads to the
-/// other exporters. `none` excludes a Service.
-pub const CLUSTER_LOCAL: &str = "isthmus.dev/cluster-local";
 
 /// The label of the Services that a controller generates for ingress gateways and waypoints.
 const GATEWAY_NAME: &str = "gateway.networking.k8s.io/gateway-name";
 
-/// The labels of a Service that [`LabelSettings::decide`] reads.
-pub const READ_LABELS: [&str; 3] = [EXPORT, CLUSTER_LOCAL, GATEWAY_NAME];
+/// Whether the decision reads this label or annotation of a Service.
+pub fn reads_key(key: &str) -> bool {
+    key == GATEWAY_NAME || key == ports::PROMETHEUS_PORT || labels::is_meant(key)
+}
 
 /// Which objects can start an export with their label.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ExportByLabel {
     #[default]
@@ -46,18 +57,12 @@ pub struct LabelSettings {
     pub system_namespace: Option<Namespace>,
 }
 
-/// The two labels of a Service or a namespace.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Labels {
-    export: Option<Value>,
-    failover: Option<Value>,
-}
-
+/// What the labels do to one Service, or why they do not.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Value {
-    On,
-    Off,
-    Invalid,
+pub struct Effect {
+    pub export: Result<(), Obstacle>,
+    /// The failover under its own name.
+    pub failover: Result<(), Obstacle>,
 }
 
 /// Whether the agent keeps a ServiceExport for a Service.
@@ -66,11 +71,11 @@ pub enum ExportDecision {
     #[default]
     Absent,
     Present,
-    /// A label has an invalid value, which must neither start nor end an export.
+    /// The input is doubtful, which must neither start nor end an export.
     Unchanged,
 }
 
-/// What the labels mean for one Service.
+/// What the agent does for one Service.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Decision {
     pub export: ExportDecision,
@@ -80,39 +85,56 @@ pub struct Decision {
     pub findings: Vec<Finding>,
 }
 
-impl Labels {
-    pub fn read(labels: &BTreeMap<String, String>) -> Self {
-        Self {
-            export: labels.get(EXPORT).map(|it| parse(it, "true", "false")),
-            failover: labels
-                .get(CLUSTER_LOCAL)
-                .map(|it| parse(it, "failover", "none")),
+impl Effect {
+    const UNLABELED: Self = Self {
+        export: Err(Obstacle::Unlabeled),
+        failover: Err(Obstacle::Unlabeled),
+    };
+
+    fn export_decision(self) -> ExportDecision {
+        match self.export {
+            Ok(()) => ExportDecision::Present,
+            Err(Obstacle::InvalidLabel | Obstacle::UnknownSigns) => ExportDecision::Unchanged,
+            Err(_) => ExportDecision::Absent,
         }
     }
-
-    pub fn of_service(service: &Service) -> Self {
-        let labels = service.metadata.labels.as_ref();
-        labels.map(Self::read).unwrap_or_default()
-    }
-
-    pub fn asks_for_failover(self) -> bool {
-        self.failover == Some(Value::On)
-    }
 }
 
-fn parse(text: &str, on: &str, off: &str) -> Value {
-    if text == on {
-        Value::On
-    } else if text == off {
-        Value::Off
-    } else {
-        Value::Invalid
+impl Decision {
+    /// `own` are the labels of the Service itself.
+    fn new(effect: Effect, own: Labels) -> Self {
+        let mut findings = Vec::new();
+        for (label, is_set, result) in [
+            (EXPORT, own.asks_for_export(), effect.export),
+            (CLUSTER_LOCAL, own.asks_for_failover(), effect.failover),
+        ] {
+            // An invalid label has a finding of its own.
+            if let Err(obstacle) = result
+                && is_set
+                && obstacle != Obstacle::InvalidLabel
+            {
+                findings.push(no_effect(label, obstacle));
+            }
+        }
+
+        let failover = match effect.failover {
+            Err(
+                Obstacle::Unlabeled
+                | Obstacle::Excluded
+                | Obstacle::Regional
+                | Obstacle::InvalidLabel
+                | Obstacle::GatewayService,
+            ) => None,
+            result => Some(result),
+        };
+
+        Self {
+            export: effect.export_decision(),
+            failover,
+            findings,
+        }
     }
 }
-
-const EXPORTS_ARE_OFF: &str = "has no effect; set the chart value exports.byLabel";
-const NEEDS_NAMESPACE: &str = "has no effect unless the namespace has this label too; label the \
-    namespace, or set the chart value exports.byLabel=services";
 
 impl LabelSettings {
     /// The labels of a namespace that have no effect.
@@ -120,11 +142,11 @@ impl LabelSettings {
         let is_system = self.is_system(name);
         let mut findings = Vec::new();
 
-        if labels.export == Some(Value::On) {
+        if labels.asks_for_export() {
             if is_system {
                 findings.push(no_effect(EXPORT, Obstacle::SystemService));
             } else if self.export_by_label == ExportByLabel::Off {
-                findings.push(Finding::new(Place::Label.field(EXPORT), EXPORTS_ARE_OFF));
+                findings.push(no_effect(EXPORT, Obstacle::ExportsAreOff));
             }
         }
 
@@ -135,70 +157,96 @@ impl LabelSettings {
         findings
     }
 
-    /// Decides for a Service whose namespace has the labels `inherited`. The Service of a Gateway
-    /// inherits nothing.
-    pub fn decide(&self, id: &ServiceId, service: &Service, mut inherited: Labels) -> Decision {
-        let labels = service.metadata.labels.as_ref();
-        if labels.is_some_and(|it| it.contains_key(GATEWAY_NAME)) {
-            inherited = Labels::default();
-        }
-
-        let own = Labels::of_service(service);
-        let mut decision = Decision::default();
-        let Some(spec) = &service.spec else {
-            return decision;
-        };
-
-        match self.decide_export(id, spec, own.export, inherited.export) {
-            Ok(export) => decision.export = export,
-            Err(finding) if own.export == Some(Value::On) => decision.findings.push(finding),
-            Err(_) => {}
-        }
-
-        if own.failover.or(inherited.failover) == Some(Value::On) {
-            let failover = self
-                .check_owner(id)
-                .and_then(|()| obstacle::check_failover(spec));
-            if let Err(obstacle) = failover
-                && own.asks_for_failover()
-            {
-                decision.findings.push(no_effect(CLUSTER_LOCAL, obstacle));
-            }
-            decision.failover = Some(failover);
-        }
-
-        decision
+    /// Decides for a Service whose namespace has no label. A [`LabelInventory`] knows the others.
+    pub fn decide_by_own_labels(&self, id: &ServiceId, service: &Service) -> Decision {
+        let effect = self.effect(id, service, Labels::default(), None);
+        Decision::new(effect, Labels::of_service(service))
     }
 
-    /// Fails if a label asks for an export in vain.
-    fn decide_export(
+    /// `inherited` are the labels of the namespace, and `by_sign` is why they do not apply.
+    fn effect(
         &self,
         id: &ServiceId,
-        spec: &ServiceSpec,
-        own: Option<Value>,
-        inherited: Option<Value>,
-    ) -> Result<ExportDecision, Finding> {
-        match own.or(inherited) {
-            None | Some(Value::Off) => return Ok(ExportDecision::Absent),
-            Some(Value::Invalid) => return Ok(ExportDecision::Unchanged),
-            Some(Value::On) => {}
+        service: &Service,
+        inherited: Labels,
+        by_sign: Option<Obstacle>,
+    ) -> Effect {
+        let Some(spec) = &service.spec else {
+            return Effect::UNLABELED;
+        };
+
+        let labels = service.metadata.labels.as_ref();
+        let inherits = if labels.is_some_and(|it| it.contains_key(GATEWAY_NAME)) {
+            Err(Obstacle::GatewayService)
+        } else {
+            by_sign.map_or(Ok(()), Err)
+        };
+
+        let request = Request {
+            id,
+            service,
+            spec,
+            own: Labels::of_service(service),
+            inherited,
+            inherits,
+        };
+        Effect {
+            export: self.check_export(&request),
+            failover: self.check_failover(&request),
+        }
+    }
+
+    fn check_export(&self, request: &Request<'_>) -> Result<(), Obstacle> {
+        let Request { own, inherited, .. } = request;
+        let failover = own.failover.or(inherited.failover);
+        if failover == Some(Value::Only) {
+            return Err(Obstacle::Regional);
         }
 
-        self.check_owner(id)
-            .and_then(|()| obstacle::check_export(spec))
-            .map_err(|obstacle| no_effect(EXPORT, obstacle))?;
+        Value::check(own.export.or(inherited.export))?;
+        self.check_owner(request.id)?;
+        obstacle::check_export(request.spec)?;
 
-        if own.is_none() && obstacle::needs_own_export_label(spec) {
-            return Ok(ExportDecision::Absent);
+        if own.export.is_none() {
+            if obstacle::needs_own_export_label(request.spec) {
+                return Err(Obstacle::NeedsOwnExportLabel);
+            }
+            request.inherits?;
         }
 
-        let field = Place::Label.field(EXPORT);
-        match (self.export_by_label, inherited) {
-            (ExportByLabel::Off, _) => Err(Finding::new(field, EXPORTS_ARE_OFF)),
-            (ExportByLabel::Services, _) | (_, Some(Value::On)) => Ok(ExportDecision::Present),
-            (ExportByLabel::Namespaces, Some(Value::Invalid)) => Ok(ExportDecision::Unchanged),
-            (ExportByLabel::Namespaces, _) => Err(Finding::new(field, NEEDS_NAMESPACE)),
+        match (self.export_by_label, inherited.export) {
+            (ExportByLabel::Off, _) => return Err(Obstacle::ExportsAreOff),
+            (ExportByLabel::Services, _) | (_, Some(Value::On)) => {}
+            (ExportByLabel::Namespaces, Some(Value::Invalid)) => {
+                return Err(Obstacle::InvalidLabel);
+            }
+            (ExportByLabel::Namespaces, _) => return Err(Obstacle::NamespaceIsUnlabeled),
         }
+
+        // The value can be a misspelled `only`.
+        if failover == Some(Value::Invalid) {
+            return Err(Obstacle::InvalidLabel);
+        }
+        Ok(())
+    }
+
+    fn check_failover(&self, request: &Request<'_>) -> Result<(), Obstacle> {
+        let Request { own, inherited, .. } = request;
+        Value::check(own.failover.or(inherited.failover))?;
+        self.check_owner(request.id)?;
+        obstacle::check_failover(request.spec)?;
+
+        if own.failover.is_none() {
+            request.inherits?;
+        }
+
+        let metrics = metrics_ports(request.service);
+        let mut ports = request.spec.ports.iter().flatten();
+        let is_metrics = |number| metrics.iter().any(|it| i32::from(it.get()) == number);
+        if !metrics.is_empty() && ports.all(|port| is_metrics(port.port)) {
+            return Err(Obstacle::OnlyMetricsPorts);
+        }
+        Ok(())
     }
 
     /// Another cluster must never answer for the API server, for DNS, or for Isthmus.
@@ -213,6 +261,22 @@ impl LabelSettings {
     fn is_system(&self, namespace: &Namespace) -> bool {
         is_reserved(namespace) || self.system_namespace.as_ref() == Some(namespace)
     }
+}
+
+/// One Service with the labels that concern it.
+struct Request<'a> {
+    id: &'a ServiceId,
+    service: &'a Service,
+    spec: &'a ServiceSpec,
+    own: Labels,
+    /// The labels of its namespace.
+    inherited: Labels,
+    /// Whether the labels of its namespace apply to it.
+    inherits: Result<(), Obstacle>,
+}
+
+fn has_selector(spec: &ServiceSpec) -> bool {
+    spec.selector.as_ref().is_some_and(|it| !it.is_empty())
 }
 
 /// Whether Kubernetes or OpenShift reserves the name.

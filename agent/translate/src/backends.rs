@@ -274,7 +274,9 @@ impl Context<'_> {
             && self
                 .catalog
                 .get(id.domain, &id.port.service)
-                .is_some_and(|entry| entry.spans_clusters)
+                .is_some_and(|entry| {
+                    entry.spans_clusters && !entry.local_ports.contains(&id.port.port)
+                })
             && let Some(mut import) = self.imported_port(&id.port)
             && let Some(rank) = self
                 .clusterset

@@ -28,6 +28,7 @@ pub(crate) fn catalog(
                 .collect(),
             udp: service.udp.iter().map(|port| port.port).collect(),
             sticky: service.sticky,
+            local_ports: service.metrics_ports.clone(),
             ..CatalogEntry::default()
         };
 
@@ -91,7 +92,7 @@ pub(crate) fn fails_over(
     let Some(service) = mesh.services.get(id) else {
         return false;
     };
-    if service.addresses.is_empty() || service.node_local {
+    if service.addresses.is_empty() || service.node_local || service.is_regional {
         return false;
     }
 

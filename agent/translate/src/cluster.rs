@@ -11,7 +11,7 @@ use agent_inject::ProxyUser;
 use agent_inject::gateway::MANAGED_LABEL;
 use agent_inject::istio::Topology;
 use agent_ir::{PodNetwork, TopologyHints};
-use agent_objects::service_labels::{LabelSettings, Labels};
+use agent_objects::service_labels::{LabelSettings, Labels, metrics_ports};
 use agent_objects::{LocalObjects, ObjectKey, Resource, RouteObject, Slices, Table};
 use federation_model::export::{Protocol, SessionAffinity};
 use federation_model::{AppProtocol, Namespace, PortName, ServiceId, ServicePort, SharedMap, Zone};
@@ -107,7 +107,7 @@ impl MeshObjects {
                 .collect();
 
             let slices = objects.slices.get(id).cloned().unwrap_or_default();
-            let labels = LabelSettings::default().decide(id, service, Labels::default());
+            let labels = LabelSettings::default().decide_by_own_labels(id, service);
             let mut service = MeshService::new(service, addresses, &slices)
                 .transpose()?
                 .unwrap_or_default();
@@ -176,6 +176,10 @@ pub struct MeshService {
     pub node_local: bool,
     /// Whether `isthmus.dev/cluster-local=failover` applies to it.
     pub has_failover_label: bool,
+    /// Whether it has `isthmus.dev/cluster-local=only`.
+    pub is_regional: bool,
+    /// The ports that never fail over.
+    pub metrics_ports: BTreeSet<NonZeroU16>,
     /// The endpoints that clients prefer (`trafficDistribution`, or topology aware routing).
     pub hints: TopologyHints,
     /// Its TCP ports whose name or `appProtocol` begins with `grpc-web`.
@@ -285,6 +289,8 @@ impl MeshService {
                 .and_then(SessionAffinity::timeout_seconds),
             node_local,
             has_failover_label: false,
+            is_regional: Labels::of_service(service).is_regional(),
+            metrics_ports: metrics_ports(service),
             hints: topology::hints(slices),
             grpc_web: all
                 .iter()

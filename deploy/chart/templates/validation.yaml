@@ -25,7 +25,8 @@ webhooks:
         operations: [CREATE, UPDATE]
       {{- end }}
   {{- if semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version }}
-  # Only warns. The API server sends only objects with a label or an annotation that looks like one of Isthmus.
+  # Only warns. The API server sends only objects with a label or an annotation that looks like one of Isthmus,
+  # before or after the change.
   - name: metadata.isthmus.dev
     {{- include "isthmus.validatingWebhook" . | nindent 4 }}
     namespaceSelector:
@@ -39,9 +40,21 @@ webhooks:
         expression: "!request.userInfo.username.startsWith('system:serviceaccount:kube-system:') && request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:isthmus-agent'"
       - name: names-isthmus
         expression: >-
-          ([dyn(object.metadata)] + (has(object.spec) && has(object.spec.template) && has(object.spec.template.metadata) ? [dyn(object.spec.template.metadata)] : []))
+          ([dyn(object.metadata)] + (oldObject != null ? [dyn(oldObject.metadata)] : []) +
+          (has(object.spec) && has(object.spec.template) && has(object.spec.template.metadata) ? [dyn(object.spec.template.metadata)] : []))
           .exists(m, (has(m.labels) && m.labels.exists(key, key.matches('^[iI][stmhu]{4,7}[./_-]'))) ||
           (has(m.annotations) && m.annotations.exists(key, key.matches('^[iI][stmhu]{4,7}[./_-]'))))
+  {{- else }}
+  # Without matchConditions, only the two labels get their preview. A selector matches the object before or after the change.
+  {{- range $label := list "export" "cluster-local" }}
+  - name: {{ $label }}.metadata.isthmus.dev
+    {{- include "isthmus.validatingWebhook" $ | nindent 4 }}
+    objectSelector:
+      matchExpressions:
+        - {key: isthmus.dev/{{ $label }}, operator: Exists}
+    rules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [namespaces, services], operations: [CREATE, UPDATE]}
+  {{- end }}
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -55,7 +68,6 @@ rules:
     resources: [validatingwebhookconfigurations]
     resourceNames: [isthmus-validation]
     verbs: [get, watch, patch]
-  - {apiGroups: [admissionregistration.k8s.io], resources: [validatingwebhookconfigurations], verbs: [list]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

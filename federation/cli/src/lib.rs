@@ -23,6 +23,7 @@ mod home;
 mod json;
 mod kubectl;
 mod kubernetes;
+mod label_inventory;
 mod manual;
 mod migration;
 pub mod output;

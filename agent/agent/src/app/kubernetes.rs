@@ -35,6 +35,7 @@ use crate::federation::joining;
 use crate::federation::publish_states::{PublishStates, last_published};
 use crate::injection::sidecars::SidecarTasks;
 use crate::injection::webhooks::WebhookTasks;
+use crate::label_state::LabelState;
 use crate::mesh::Translations;
 use crate::metrics::kubernetes::KubernetesMetrics;
 use crate::planner::{ImportedPorts, KubernetesOutputs, KubernetesPlanner, PodAccessTracker};
@@ -97,6 +98,7 @@ pub(super) struct Parts<'a> {
     pub(super) translations: Option<Translations>,
     pub(super) problems: ProblemFeeds,
     pub(super) webhooks: Option<WebhookTasks>,
+    pub(super) labels: LabelState,
 }
 
 impl KubernetesTasks {
@@ -111,6 +113,7 @@ impl KubernetesTasks {
             feeds,
             plan,
             view,
+            labels,
             ..
         } = parts;
 
@@ -153,6 +156,7 @@ impl KubernetesTasks {
             prefers_zones: kubernetes.imports.prefer_zone,
             ports_problem: ports_problem_seen,
             identity_problem: mirror.problem(),
+            labels,
         };
 
         let loaded = egress_ports::load(data, kubernetes.egress_ports);

@@ -6,7 +6,7 @@ use agent_kubernetes::source::{
     Feeds, KubernetesSource, LocalGateways, SourceOptions, SourceStatus,
 };
 use agent_mcs::ObservedObjects;
-use agent_objects::service_labels::LabelSettings;
+use agent_objects::service_labels::{LabelInventory, LabelSettings};
 use agent_translate::cluster::MeshObjects;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::{Exit, Failure, OrExit};
@@ -42,6 +42,7 @@ pub(super) struct KubernetesFeeds {
     pub(super) observed: watch::Receiver<Arc<ObservedObjects>>,
     pub(super) gateways: watch::Receiver<Arc<LocalGateways>>,
     pub(super) mesh: watch::Receiver<Option<Arc<MeshObjects>>>,
+    pub(super) labels: watch::Receiver<Option<Arc<LabelInventory>>>,
     pub(super) status: SourceStatus,
 }
 
@@ -74,12 +75,14 @@ impl Source {
                     observed,
                     gateways,
                     mesh,
+                    labels,
                 } = feeds;
 
                 let kubernetes = Some(KubernetesFeeds {
                     observed,
                     gateways,
                     mesh,
+                    labels,
                     status: source.status(),
                 });
 

@@ -5,19 +5,24 @@ use std::sync::Arc;
 use agent_exports::findings::Cluster;
 use agent_objects::admission::{self, Objection};
 use agent_objects::source_state::{Problem, Severity};
-use agent_objects::{fails_closed, fields};
+use agent_objects::{Document, fails_closed, fields};
 use agent_policy::ClusterDomain;
 use agent_translate::analysis::unapplied;
-use federation_model::{FederationView, TrustDomain};
+use federation_model::TrustDomain;
 use serde_json::{Value, json};
-use tokio::sync::watch;
+
+use super::label_preview::Change;
+use crate::label_state::LabelState;
+
+const STORED_INVALID_EXPORT: &str = "the service is not exported until you correct this \
+    ServiceExport; it is stored so that no label exports the service to all clusters";
 
 /// What resources are validated against.
 #[derive(Debug, Clone)]
 pub struct Validator {
     pub cluster_domain: ClusterDomain,
     pub trust_domain: TrustDomain,
-    pub view: watch::Receiver<Arc<FederationView>>,
+    pub labels: LabelState,
 }
 
 enum Decision {
@@ -49,7 +54,11 @@ impl Validator {
                     && !(objection.resource.is_of_istio() && has_istio.await);
                 decide_about_invalid(&objection, is_rejected)
             }
-            None => self.decide_about_decoded(object, old),
+            None => self.decide_about_decoded(Change {
+                object,
+                old,
+                is_dry_run: request.get("dryRun") == Some(&Value::Bool(true)),
+            }),
         };
 
         let response = match decision {
@@ -74,8 +83,9 @@ impl Validator {
     }
 
     /// Rejects only an error that the stored resource does not have.
-    fn decide_about_decoded(&self, object: &Value, old: Option<&Value>) -> Decision {
-        let view = Arc::clone(&self.view.borrow());
+    fn decide_about_decoded(&self, change: Change<'_>) -> Decision {
+        let Change { object, old, .. } = change;
+        let view = Arc::clone(&self.labels.view.borrow());
         let cluster = Cluster {
             trust_domain: &self.trust_domain,
             view: &view,
@@ -83,15 +93,24 @@ impl Validator {
         let check = |object| unapplied::check_one(object, &self.cluster_domain, cluster);
 
         let problems = check(object);
+        let mut causes: Vec<String> = problems.iter().map(Problem::cause).collect();
         if let Some(error) = problems
             .iter()
             .find(|problem| problem.severity == Severity::Error)
             && !old.is_some_and(|old| check(old).contains(error))
         {
-            return Decision::Reject(error.cause());
+            if old.is_some() || !self.blocks_generated_export(object) {
+                return Decision::Reject(error.cause());
+            }
+            causes.push(STORED_INVALID_EXPORT.to_owned());
         }
 
-        let mut causes: Vec<String> = problems.iter().map(Problem::cause).collect();
+        if change.needs_preview()
+            && let Some(inventory) = self.labels.inventory()
+        {
+            causes.extend(change.warnings(&inventory, &self.labels.failovers()));
+        }
+
         causes.extend(
             unapplied::check_metadata(object)
                 .iter()
@@ -104,6 +123,18 @@ impl Validator {
                 .map(|cause| format!("Isthmus: {cause}"))
                 .collect(),
         )
+    }
+
+    /// Whether `object` is a ServiceExport in whose absence a label would export the Service, to
+    /// all clusters. An agent that has not listed the labels yet assumes that.
+    fn blocks_generated_export(&self, object: &Value) -> bool {
+        if object.get("kind").and_then(Value::as_str) != Some("ServiceExport") {
+            return false;
+        }
+
+        let id = Document::from_value(object).and_then(|document| document.service_id());
+        let inventory = self.labels.inventory();
+        id.is_ok_and(|id| inventory.is_none_or(|it| it.may_generate_export(&id)))
     }
 }
 

@@ -1,14 +1,10 @@
 //! The admission webhooks of an agent on Kubernetes. Resources are also validated without sidecars.
 
-use std::sync::Arc;
-
 use agent_kubernetes::permissions::WEBHOOK_SECRET;
 use agent_kubernetes::webhook_ca::{MUTATING, VALIDATING};
 use federation_kit::daemon::Process;
 use federation_kit::exit::Failure;
-use federation_model::FederationView;
 use prometheus_client::registry::Registry;
-use tokio::sync::watch;
 
 use crate::api_server::ApiServer;
 use crate::config::Config;
@@ -16,6 +12,7 @@ use crate::injection::certificate::WebhookCertificate;
 use crate::injection::registration::Registration;
 use crate::injection::server::{Injector, WebhookServer};
 use crate::injection::validation::Validator;
+use crate::label_state::LabelState;
 use crate::replicas::leadership::Leadership;
 
 /// The tasks, not started yet.
@@ -37,7 +34,7 @@ impl WebhookTasks {
     pub(crate) async fn bind(
         config: &Config,
         injector: Option<Injector>,
-        view: watch::Receiver<Arc<FederationView>>,
+        labels: LabelState,
         registry: &mut Registry,
     ) -> Result<Option<Self>, Failure> {
         let Some(kubernetes) = config.kubernetes() else {
@@ -50,7 +47,7 @@ impl WebhookTasks {
         let validator = Validator {
             cluster_domain: config.cluster_domain.clone(),
             trust_domain: config.trust_domain.clone(),
-            view,
+            labels,
         };
         let certificate = WebhookCertificate::default();
         let has_sidecars = injector.is_some();

@@ -9,6 +9,7 @@ use agent_kubernetes::write_errors::WriteErrors;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
+use crate::label_state::LabelState;
 use crate::planner::PolicyPaths;
 
 /// The sources of the status.
@@ -36,6 +37,7 @@ pub struct KubernetesStatus {
     pub capture_failures: watch::Receiver<BTreeMap<String, String>>,
     /// Running pods that should have a sidecar but have none.
     pub pods_without_sidecar: watch::Receiver<BTreeSet<String>>,
+    pub labels: LabelState,
 }
 
 impl KubernetesStatus {
@@ -67,6 +69,7 @@ impl KubernetesStatus {
             "dns": {"problem": *self.dns_problem.borrow()},
             "papers": {"problem": *self.identity_problem.borrow()},
             "pods_without_sidecar": *self.pods_without_sidecar.borrow(),
+            "labels": self.labels.status(),
         })
     }
 }

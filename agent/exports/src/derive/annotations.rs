@@ -2,7 +2,8 @@
 //!
 //! The letter case of modes and clusters does not matter. Misspelled annotations, and these names
 //! as labels or on the Service, are errors: a misspelled or misplaced scope must not export a
-//! service to all clusters. A wrong capacity is only a warning.
+//! service to all clusters. Only the scope can stand on the Service too. A wrong capacity is only
+//! a warning.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +23,8 @@ use crate::local::{EndpointCheck, InvalidExport};
 /// What terminates mTLS from other clusters: `Gateway` or `EndToEnd`. Default: the sidecar of each
 /// endpoint that has one, else the gateway.
 const MTLS: &str = "isthmus.dev/mtls";
-/// The clusters that import the service, separated by commas. Default: all.
+/// The clusters that import the service, separated by commas, or `*` for all. Default: all. On the
+/// Service, it limits each export of that Service.
 pub(crate) const SCOPE: &str = "isthmus.dev/scope";
 /// The SPIFFE ids that clients accept from the endpoints, with `EndToEnd`. Default: any workload of
 /// the namespace.
@@ -72,7 +74,36 @@ pub(crate) fn parse(
     context: Context<'_>,
 ) -> Result<ExportOptions, InvalidExport> {
     check_names(export, context.service)?;
-    parse_values(&export.annotations, context)
+    let mut options = parse_values(&export.annotations, context)?;
+    if let Some(service) = context.service {
+        options.scope = limit_by_service(options.scope, service)?;
+    }
+    Ok(options)
+}
+
+/// Both scopes apply. That of the Service holds from its creation, also if its export comes later.
+fn limit_by_service(
+    of_export: ExportScope,
+    service: &Service,
+) -> Result<ExportScope, InvalidExport> {
+    let annotations = service.metadata.annotations.as_ref();
+    let field = format!("Service: {}", Place::Annotation.field(SCOPE));
+    let of_service = match scope(annotations.and_then(|it| it.get(SCOPE))) {
+        Ok(scope) => scope,
+        Err(InvalidExport::Metadata(finding)) => return Err(invalid_field(field, finding.message)),
+        Err(other) => return Err(other),
+    };
+
+    match (of_export, of_service) {
+        (ExportScope::All, scope) | (scope, ExportScope::All) => Ok(scope),
+        (ExportScope::Clusters(first), ExportScope::Clusters(second)) => {
+            if first.is_disjoint(&second) {
+                let problem = "has no cluster in common with the scope of the ServiceExport";
+                return Err(invalid_field(field, problem));
+            }
+            Ok(ExportScope::Clusters(&first & &second))
+        }
+    }
 }
 
 /// Reads the known annotations, and ignores all others.
@@ -121,7 +152,10 @@ fn check_names(export: &ServiceExport, service: Option<&Service>) -> Result<(), 
         return Err(InvalidExport::Metadata(finding));
     }
 
-    let mut of_service = service.into_iter().flat_map(metadata_keys);
+    let mut of_service = service
+        .into_iter()
+        .flat_map(metadata_keys)
+        .filter(|(place, key)| (*place, key.as_str()) != (Place::Annotation, SCOPE));
     match of_service.find(|(_, key)| *key != CAPACITY && names::is_for_export(key)) {
         Some((place, key)) => Err(invalid_field(
             format!("Service: {}", place.field(key)),
@@ -196,6 +230,9 @@ fn scope(value: Option<&String>) -> Result<ExportScope, InvalidExport> {
     let Some(text) = value else {
         return Ok(ExportScope::All);
     };
+    if text.trim() == "*" {
+        return Ok(ExportScope::All);
+    }
 
     let mut clusters = BTreeSet::new();
     for name in parse_list(SCOPE, text)? {

@@ -440,11 +440,60 @@ fn misplaced_settings_are_reported() {
         add(objects, "bad", spec, json!({}));
         let service = Arc::make_mut(objects.services.get_mut(&id("bad")).unwrap());
         service.metadata.annotations =
-            Some([("isthmus.dev/scope".to_owned(), "west".to_owned())].into());
+            Some([("isthmus.dev/scop".to_owned(), "west".to_owned())].into());
     });
 
-    let expected = "Service: metadata.annotations[isthmus.dev/scope]: must be an annotation of the ServiceExport";
+    let expected = "Service: metadata.annotations[isthmus.dev/scop]: must be an annotation of the ServiceExport";
     assert_eq!(found, expected);
+}
+
+#[test]
+fn scope_of_the_service_limits_its_export() {
+    for (of_service, of_export, expected) in [
+        ("west", json!({}), Some(vec!["west"])),
+        (
+            "west",
+            json!({"isthmus.dev/scope": "*"}),
+            Some(vec!["west"]),
+        ),
+        (
+            "west,south",
+            json!({"isthmus.dev/scope": "east,west"}),
+            Some(vec!["west"]),
+        ),
+        ("south", json!({"isthmus.dev/scope": "west"}), None),
+        ("west,", json!({}), None),
+    ] {
+        let mut objects = LocalObjects::default();
+        add(
+            &mut objects,
+            "a",
+            json!({"ports": [{"port": 80}]}),
+            of_export,
+        );
+        let service = Arc::make_mut(objects.services.get_mut(&id("a")).unwrap());
+        service.metadata.annotations =
+            Some([("isthmus.dev/scope".to_owned(), of_service.to_owned())].into());
+
+        let view = derive_local_view(&objects, &facts());
+        let scope = view.exports.get(&id("a")).map(|it| it.export.scope.clone());
+        let clusters = expected.map(|names| names.iter().map(|it| it.parse().unwrap()).collect());
+        assert_eq!(scope, clusters.map(ExportScope::Clusters), "{of_service}");
+    }
+}
+
+#[test]
+fn regional_service_is_not_exported_by_a_handwritten_export() {
+    let found = problem(|objects| {
+        add(objects, "bad", json!({"ports": [{"port": 80}]}), json!({}));
+        let service = Arc::make_mut(objects.services.get_mut(&id("bad")).unwrap());
+        service.metadata.labels = Some([(CLUSTER_LOCAL.to_owned(), "only".to_owned())].into());
+    });
+
+    assert!(
+        found.contains("is only, which forbids an export"),
+        "{found}"
+    );
 }
 
 #[test]

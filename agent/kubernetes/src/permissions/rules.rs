@@ -26,6 +26,7 @@ const CERTIFICATES: &str = "certificates.k8s.io";
 const ADMISSION: &str = "admissionregistration.k8s.io";
 
 const LOCAL_ADDRESSES: &str = "only the addresses of pods and nodes may use imports";
+const SIGNS: &str = "a Service with state or a local role inherits no label of its namespace";
 const CNI_POLICIES: &str = "neither the gateways nor a failover may bypass them";
 const LOGINS: &str = "lets users log in";
 const ELECTION: &str = "elects the leader among the replicas";
@@ -86,6 +87,11 @@ pub const RULES: &[Rule] = &[
         "makes its role the owner of failover endpoints, so that they end with the installation",
     )
     .named(RELEASE_ROLE),
+    rule(Cluster, "apps", "statefulsets", &["list", "watch"], SIGNS),
+    rule(Cluster, "apps", "deployments", &["list", "watch"], SIGNS),
+    rule(Cluster, ADMISSION, "validatingwebhookconfigurations", &["list", "watch"], SIGNS),
+    rule(Cluster, ADMISSION, "mutatingwebhookconfigurations", &["list", "watch"], SIGNS),
+    rule(Cluster, "apiregistration.k8s.io", "apiservices", &["list", "watch"], SIGNS),
     rule(Cluster, "cilium.io", "ciliumnetworkpolicies", READ, CNI_POLICIES),
     rule(Cluster, "cilium.io", "ciliumclusterwidenetworkpolicies", READ, CNI_POLICIES),
     rule(Cluster, "crd.projectcalico.org", "networkpolicies", READ, CNI_POLICIES),
@@ -293,13 +299,6 @@ pub const RULES: &[Rule] = &[
         WEBHOOK_CA,
     )
     .named("isthmus-validation"),
-    rule(
-        Validation,
-        ADMISSION,
-        "validatingwebhookconfigurations",
-        &["list"],
-        "finds an Istio that validates its resources itself",
-    ),
     rule(
         Ingress,
         GATEWAY_API,

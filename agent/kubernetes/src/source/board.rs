@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use agent_objects::{Kind, Resource, is_security_policy};
+use agent_objects::service_labels::evidence;
+use agent_objects::{Kind, Resource, fails_closed};
 use federation_model::Namespace;
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -89,29 +90,28 @@ impl Board {
             .all(|progress| progress.synced || is_out_of_reach(progress))
     }
 
-    /// Whether the pods are listed, and all security policies may be read. Without the pods, exports
-    /// would change their mTLS mode, and could list the pods of other namespaces. Without the
-    /// policies, workloads would be open.
+    /// Whether the pods are listed, and all policies that set limits may be read. Without the pods,
+    /// exports would change their mTLS mode, and could list the pods of other namespaces. Without
+    /// the policies, workloads would be open, and requests could leave their allowed regions.
     pub(super) fn knows_pods_and_policies(&self) -> bool {
         self.0.get(&Pods::RESOURCE).is_some_and(|pods| pods.synced)
             && !self
                 .0
                 .keys()
-                .any(|kind| is_security_policy(kind) && self.is_denied(kind))
+                .any(|kind| fails_closed(kind) && self.is_denied(kind))
     }
 
     /// Whether the absence of an object means that it does not exist.
     pub(super) fn is_complete(&self) -> bool {
         let essential =
             |kind: &Resource| *kind == Service::RESOURCE || *kind == EndpointSlice::RESOURCE;
-        let optional = [Nodes::RESOURCE, Pods::RESOURCE];
-        let mut needed = self.iter().filter(|(kind, _)| !optional.contains(kind));
+        let mut needed = self.iter().filter(|(kind, _)| **kind != Nodes::RESOURCE);
         needed.all(|(kind, progress)| {
             progress.synced || (is_out_of_reach(progress) && !essential(kind))
         })
     }
 
-    /// Whether all Services, endpoints and pods were listed.
+    /// Whether all Services, endpoints and pods were listed, and it is known which Services fail over.
     pub(super) fn is_mesh_listed(&self) -> bool {
         let needed = [
             &Service::RESOURCE,
@@ -126,9 +126,22 @@ impl Board {
             .is_none_or(|progress| progress.synced || is_out_of_reach(progress));
 
         has_labels
+            && self.is_evidence_settled()
             && needed
                 .iter()
                 .all(|kind| self.0.get(*kind).is_some_and(|progress| progress.synced))
+    }
+
+    /// Whether the Services and each kind that can show their state were listed, or may not be read.
+    pub(super) fn is_evidence_settled(&self) -> bool {
+        let kinds = evidence::KINDS.into_iter().chain([&Service::RESOURCE]);
+        let mut watches = kinds.filter_map(|kind| self.0.get(kind));
+        watches.all(|progress| progress.synced || is_out_of_reach(progress))
+    }
+
+    /// Whether one of these kinds may not be read.
+    pub(super) fn lacks_evidence(&self) -> bool {
+        evidence::KINDS.iter().any(|kind| self.is_denied(kind))
     }
 
     /// Whether the agent has never been allowed to read the kind.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use agent_data_plane::GatewayZones;
 use agent_mcs::ObservedObjects;
+use agent_objects::service_labels::LabelInventory;
 use agent_objects::source_state::SourceState;
 use agent_translate::cluster::MeshObjects;
 use federation_model::{Gateway, NamedGateway};
@@ -22,6 +23,8 @@ pub struct Feeds {
     pub gateways: watch::Receiver<Arc<LocalGateways>>,
     /// What sidecars need; `None` until all of it is listed.
     pub mesh: watch::Receiver<Option<Arc<MeshObjects>>>,
+    /// What decides the meaning of the labels of Services; `None` until all of it is listed.
+    pub labels: watch::Receiver<Option<Arc<LabelInventory>>>,
 }
 
 /// This cluster's gateways.
@@ -45,6 +48,7 @@ pub(super) struct FeedSenders {
     pub(super) observed: watch::Sender<Arc<ObservedObjects>>,
     pub(super) gateways: watch::Sender<Arc<LocalGateways>>,
     pub(super) mesh: watch::Sender<Option<Arc<MeshObjects>>>,
+    pub(super) labels: watch::Sender<Option<Arc<LabelInventory>>>,
 }
 
 impl FeedSenders {
@@ -53,12 +57,14 @@ impl FeedSenders {
         let (observed, observed_seen) = watch::channel(Arc::default());
         let (gateways, gateways_seen) = watch::channel(Arc::default());
         let (mesh, mesh_seen) = watch::channel(None);
+        let (labels, labels_seen) = watch::channel(None);
 
         let feeds = Feeds {
             state: state_seen,
             observed: observed_seen,
             gateways: gateways_seen,
             mesh: mesh_seen,
+            labels: labels_seen,
         };
 
         (
@@ -67,6 +73,7 @@ impl FeedSenders {
                 observed,
                 gateways,
                 mesh,
+                labels,
             },
             feeds,
         )

@@ -1,7 +1,7 @@
 //! All objects that the watches have received, and what is published of them. No clock, no I/O.
 //!
 //! The result does not depend on the order in which changes of different kinds arrive: it equals
-//! that of a fresh list of all kinds.
+//! that of a fresh list of all kinds, apart from the history of Services that [`labels`] keeps.
 //!
 //! Reading order: [`local`] (exported objects) → [`gateways`] (the addresses of the gateways) →
 //! [`problems`] (objects that cannot be decoded). [`mesh`]: Services and pods. [`labels`]: what
@@ -96,7 +96,7 @@ impl Index {
             local: snapshot.map(LocalIndex::from_snapshot).unwrap_or_default(),
             observed: ObservedObjects::default(),
             gateways: GatewayIndex::new(gateway_service),
-            labels: LabelIndex::default(),
+            labels: snapshot.map(LabelIndex::from_snapshot).unwrap_or_default(),
             mesh: MeshIndex::new(sidecars),
             problems: ObjectProblems::default(),
         }
@@ -129,7 +129,7 @@ impl Index {
     pub(super) fn slice_changed(&mut self, key: &ObjectKey, service: Option<&ServiceId>) {
         for service in self.local.slice_service(key).into_iter().chain(service) {
             self.mesh.endpoints_changed(service);
-            self.labels.service_changed(service);
+            self.labels.endpoints_changed(service);
         }
     }
 

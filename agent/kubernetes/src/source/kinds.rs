@@ -3,9 +3,10 @@
 //! `table` handles every kind that the plan only needs as a typed object; such a kind is declared
 //! in `agent_objects`. The others have a file each: Services and EndpointSlices are reduced to what
 //! exports need, some kinds are written by the controller as well (`agent_mcs::observed`), and some
-//! locate the gateways or the sidecars.
+//! locate the gateways or the sidecars. `evidence` has those that show which Services have state.
 
 mod cni_policy;
+mod evidence;
 mod export;
 mod import;
 mod managed;
@@ -23,6 +24,7 @@ use std::sync::Arc;
 use agent_objects::{Document, Finding, ObjectKey, Resource, TABLE_KINDS};
 use federation_model::SharedMap;
 
+use self::evidence::EVIDENCE_KINDS;
 use super::index::{Index, Touched};
 
 pub(super) use export::ServiceExports;
@@ -86,6 +88,7 @@ pub(super) fn kinds() -> impl Iterator<Item = KindRef> {
 
     special
         .into_iter()
+        .chain(EVIDENCE_KINDS.iter().map(|kind| -> KindRef { kind }))
         .chain(TABLE_KINDS.iter().map(|kind| -> KindRef { kind }))
         .chain(cni_policy::KINDS.iter().map(|kind| -> KindRef { kind }))
 }

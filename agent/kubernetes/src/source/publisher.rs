@@ -74,7 +74,7 @@ impl Publisher {
             options.sidecars,
             snapshot.as_ref().map(|snapshot| &snapshot.objects),
         );
-        index.labels.settings = options.labels.clone();
+        index.labels.inventory.settings = options.labels.clone();
 
         Self {
             index,
@@ -132,12 +132,29 @@ impl Publisher {
                 touched = touched.and(self.apply(message));
             }
 
-            touched = touched.and(self.index.update_labels());
+            touched = touched.and(self.update_labels());
             self.publish(touched, &routes, &live);
             for at in received {
                 self.metrics.published(at.elapsed());
             }
         }
+    }
+
+    fn update_labels(&mut self) -> Touched {
+        let mut touched = Touched::default();
+        if self.board.is_evidence_settled() {
+            let inventory = &mut self.index.labels.inventory;
+            inventory.set_lacks_evidence(self.board.lacks_evidence());
+            touched = self.index.update_labels();
+
+            // The webhook needs the namespaces and the exports too.
+            if self.board.is_settled() {
+                let inventory = self.index.labels.inventory.clone();
+                self.feeds.labels.send_replace(Some(Arc::new(inventory)));
+            }
+        }
+
+        touched.and(self.index.store_label_history())
     }
 
     fn apply(&mut self, message: Message) -> Touched {
@@ -312,7 +329,7 @@ impl Publisher {
 
         let capabilities = self.capabilities();
         let complete = self.served.is_some() && self.board.is_complete();
-        let exports_by_label = self.index.labels.starts_exports()
+        let exports_by_label = self.index.labels.inventory.starts_exports()
             && !self.board.is_denied(&Namespace::RESOURCE)
             && !self.board.is_denied(&Service::RESOURCE);
         let observed = &mut self.index.observed;

@@ -46,7 +46,7 @@ async fn objects_are_listed_once_and_then_watched() {
         .await;
     assert_eq!(
         api.count("sendInitialEvents"),
-        9,
+        14,
         "every kind except Node is listed once"
     );
 }

@@ -1,6 +1,6 @@
 //! The `kubernetes` source against a fake API server.
 //!
-//! Reading order: [`support`] (a running source) → [`faults`] → [`start`].
+//! Reading order: [`support`] (a running source) → [`faults`] → [`start`] → [`labels`].
 
 #![allow(
     clippy::unwrap_used,
@@ -10,5 +10,6 @@
 
 mod connections;
 mod faults;
+mod labels;
 mod start;
 mod support;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use agent_kubernetes::connect::{ClientOptions, connect};
 use agent_kubernetes::source::{Feeds, KubernetesSource, SourceOptions, SourceStatus};
 use agent_mcs::ObservedObjects;
+use agent_objects::service_labels::{ExportByLabel, LabelSettings};
 use agent_objects::source_state::SourceState;
 use federation_kit::drain::{self, DrainTrigger};
 use prometheus_client::registry::Registry;
@@ -50,7 +51,10 @@ impl Running {
             sidecars: false,
             root: Default::default(),
             cluster_domain: Default::default(),
-            labels: Default::default(),
+            labels: LabelSettings {
+                export_by_label: ExportByLabel::Namespaces,
+                system_namespace: None,
+            },
             snapshot: directory.path().join("snapshot"),
         };
 

@@ -19,6 +19,7 @@ pub(super) fn export_actions(observed: &ObservedObjects, actions: &mut Vec<Actio
             actions.push(Action::CreateExport {
                 id: id.clone(),
                 service_uid: service.uid.clone(),
+                annotations: service.export_annotations.clone(),
             });
         }
     }

@@ -1,5 +1,7 @@
 //! Generated ServiceExports, and the status of all ServiceExports.
 
+use std::collections::BTreeMap;
+
 use federation_model::ServiceId;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
@@ -10,7 +12,12 @@ use crate::names::{MANAGED_BY, MANAGED_BY_VALUE};
 use crate::observed::{McsVersion, ObservedCondition, ObservedObject};
 
 /// It has no label of the Service, because a GitOps tool would take it for one of its objects.
-pub(super) fn body(version: McsVersion, id: &ServiceId, service_uid: &str) -> Value {
+pub(super) fn body(
+    version: McsVersion,
+    id: &ServiceId,
+    service_uid: &str,
+    annotations: &BTreeMap<String, String>,
+) -> Value {
     json!({
         "apiVersion": mcs_version(version),
         "kind": "ServiceExport",
@@ -18,6 +25,7 @@ pub(super) fn body(version: McsVersion, id: &ServiceId, service_uid: &str) -> Va
             "namespace": id.namespace,
             "name": id.name,
             "labels": { MANAGED_BY: MANAGED_BY_VALUE },
+            "annotations": annotations,
             "ownerReferences": [
                 { "apiVersion": "v1", "kind": "Service", "name": id.name, "uid": service_uid },
             ],

@@ -64,7 +64,7 @@ impl Cluster {
 
     /// Reconciles until nothing is left, and returns the state of the failover.
     fn reconcile(&mut self) -> Option<FailoverState> {
-        let ports = json!([{"name": "web", "port": 80}, {"name": "own", "port": 82}]);
+        let ports = json!([{"name": "web", "port": 80}, {"name": "own", "port": 82}, {"name": "metrics", "port": 81}]);
         let spec = json!({"selector": {"app": "echo"}, "ipFamilies": ["IPv4"], "ports": ports});
         let service = json!({"metadata": {"uid": "uid-echo"}, "spec": spec});
         let service = serde_json::from_value(service).unwrap();
@@ -123,6 +123,7 @@ fn gateways_are_listed_only_without_a_local_pod_and_with_a_remote_target() {
     assert_eq!(cluster.reconcile(), Some(FailoverState::LocalPods));
     assert_eq!(cluster.forwarded(), Some(vec![]));
 
+    // West lacks the port `own`, and serves the port for metrics.
     cluster.has_ready_pod = false;
     assert_eq!(cluster.reconcile(), Some(FailoverState::OtherClusters));
     assert_eq!(cluster.forwarded(), Some(vec![json!("web")]));
@@ -230,6 +231,7 @@ fn new_export_waits_for_a_handwritten_one() {
         let mut actions = vec![Action::CreateExport {
             id: echo(),
             service_uid,
+            annotations: Default::default(),
         }];
         postponed.postpone(&mut actions, &ObservedObjects::default(), now);
         (!actions.is_empty(), postponed.next_write())

@@ -56,10 +56,10 @@ fn misplaced_settings_and_unknown_values_are_found() {
         ("Namespace", "labels", "isthmus.dev/inject", "true", "\"true\" is neither enabled nor disabled"),
         ("Namespace", "labels", "isthmus-injection", "enabled", "is unknown; did you mean isthmus.dev/inject?"),
         ("Namespace", "annotations", "isthmus.dev/proxy-cpu", "1", "must be an annotation of the Pod"),
-        ("Service", "annotations", "isthmus.dev/scope", "west", "must be an annotation of the ServiceExport"),
+        ("Service", "annotations", "isthmus.dev/mtls", "Gateway", "must be an annotation of the ServiceExport"),
         ("Service", "annotations", "isthmus.dev/export", "true", "must be a label"),
-        ("Service", "annotations", "isthmus.dev/mirror", "true", "is unknown"),
-        ("Namespace", "labels", "isthmus.dev/cluster-local", "true", "\"true\" is neither failover nor none"),
+        ("Service", "annotations", "isthmus.dev/mirror", "true", "is unknown; the names under isthmus.dev/ are scope"),
+        ("Namespace", "labels", "isthmus.dev/cluster-local", "true", "\"true\" is neither failover nor none nor only"),
         ("Pod", "annotations", "isthmus.dev/proxyCpu", "1", "is unknown; did you mean isthmus.dev/proxy-cpu?"),
         ("HTTPRoute", "annotations", "isthmus.dev/global", "true", "must be an annotation of the Gateway"),
     ];

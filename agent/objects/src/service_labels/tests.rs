@@ -1,30 +1,42 @@
+mod inheritance;
+
 use serde_json::{Value as Json, json};
 
 use super::ExportByLabel::{Namespaces, Off, Services};
 use super::ExportDecision::{Absent, Present, Unchanged};
 use super::*;
 
-fn labels(key: &str, value: &str) -> BTreeMap<String, String> {
+fn labels(key: &str, value: &str) -> Json {
     if value.is_empty() {
-        return BTreeMap::new();
+        return json!({});
     }
-    [(key.to_owned(), value.to_owned())].into()
+    json!({key: value})
+}
+
+fn new_inventory(mode: ExportByLabel, namespace: &str, labels: Json) -> LabelInventory {
+    let mut inventory = LabelInventory::default();
+    inventory.settings = LabelSettings {
+        export_by_label: mode,
+        system_namespace: "isthmus-system".parse().ok(),
+    };
+
+    let metadata = json!({"name": namespace, "labels": labels});
+    inventory.add_object(&json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}));
+    inventory
 }
 
 /// `values` are those of the namespace and of the Service.
 fn decide(mode: ExportByLabel, id: &str, key: &str, values: [&str; 2], spec: Json) -> Decision {
     let [inherited, own] = values.map(|value| labels(key, value));
-    let service = json!({"metadata": {"labels": own}, "spec": spec});
-    let settings = LabelSettings {
-        export_by_label: mode,
-        system_namespace: "isthmus-system".parse().ok(),
-    };
+    let id: ServiceId = id.parse().unwrap();
+    let metadata = json!({"namespace": id.namespace, "name": id.name, "labels": own});
 
-    settings.decide(
-        &id.parse().unwrap(),
-        &serde_json::from_value(service).unwrap(),
-        Labels::read(&inherited),
-    )
+    let mut inventory = new_inventory(mode, id.namespace.as_str(), inherited);
+    inventory.add_object(
+        &json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec}),
+    );
+    inventory.update();
+    inventory.decide(&id)
 }
 
 fn ordinary() -> Json {
@@ -115,15 +127,4 @@ fn unsuitable_service_is_a_finding_only_with_its_own_failover_label() {
             assert_eq!(decision.findings.len(), findings, "{obstacle}");
         }
     }
-}
-
-#[test]
-fn service_of_a_waypoint_inherits_no_label() {
-    let service = json!({"metadata": {"labels": {GATEWAY_NAME: "waypoint"}}, "spec": ordinary()});
-    let decision = LabelSettings::default().decide(
-        &"shop/waypoint".parse().unwrap(),
-        &serde_json::from_value(service).unwrap(),
-        Labels::read(&labels(CLUSTER_LOCAL, "failover")),
-    );
-    assert_eq!(decision, Decision::default());
 }

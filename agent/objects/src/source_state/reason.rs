@@ -80,6 +80,8 @@ pub enum Reason {
     PlainText,
     /// A client sends plaintext, which a PeerAuthentication would deny.
     RefusedClient,
+    /// A change of labels would end a failover that is in progress.
+    EndsFailover,
     /// Tokens are checked, but none is required.
     TokenNotRequired,
     /// A security policy needs a root namespace to reach its workloads.
@@ -254,6 +256,7 @@ impl Reason {
             Self::UnknownClient => "unknown_client",
             Self::ContradictingRules => "contradicting_rules",
             Self::PlainText => "plain_text",
+            Self::EndsFailover => "ends_failover",
             Self::RefusedClient => "refused_client",
             Self::TokenNotRequired => "token_not_required",
             Self::OpenService => "open_service",

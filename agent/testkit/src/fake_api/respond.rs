@@ -100,7 +100,15 @@ impl FakeApi {
     }
 }
 
-const NETWORK_POLICIES: &str = "/apis/networking.k8s.io/v1/networkpolicies";
+/// The other kinds that each API server has, and that each agent watches.
+const BUILT_IN: [&str; 6] = [
+    "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations",
+    "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations",
+    "/apis/apiregistration.k8s.io/v1/apiservices",
+    "/apis/apps/v1/deployments",
+    "/apis/apps/v1/statefulsets",
+    "/apis/networking.k8s.io/v1/networkpolicies",
+];
 
 fn serve(api: &FakeApi, call: &Call) -> Response<Body> {
     let mut shared = api.lock();
@@ -123,7 +131,8 @@ fn serve(api: &FakeApi, call: &Call) -> Response<Body> {
         return Response::new(Body::from(json!({"resources": resources}).to_string()));
     }
 
-    let fixed = [NAMESPACES, SERVICES, SLICES, NODES, PODS, NETWORK_POLICIES].contains(&path);
+    let fixed =
+        [NAMESPACES, SERVICES, SLICES, NODES, PODS].contains(&path) || BUILT_IN.contains(&path);
     if !(fixed || shared.served.contains(&path)) {
         if !shared.serves_objects {
             return status(404);

@@ -5,7 +5,7 @@ use agent_exports::findings::{self, Cluster};
 use agent_inject::options::PodOptions;
 use agent_objects::Kind;
 use agent_objects::names::Metadata;
-use agent_objects::service_labels::{ExportByLabel, LabelSettings, Labels};
+use agent_objects::service_labels::{ExportByLabel, LabelSettings};
 use agent_objects::source_state::Problem;
 use agent_objects::{Document, FieldPath, Finding, KINDS, LocalObjects};
 use agent_policy::ClusterDomain;
@@ -47,7 +47,7 @@ pub fn check(objects: &LocalObjects, cluster: Option<Cluster<'_>>) -> Vec<Proble
         system_namespace: None,
     };
     for (id, service) in &objects.services {
-        for finding in labels.decide(id, service, Labels::default()).findings {
+        for finding in labels.decide_by_own_labels(id, service).findings {
             problems.push(Problem::ignored_metadata(
                 &Service::RESOURCE,
                 id.into(),

@@ -159,8 +159,6 @@ impl ConnectionKind {
                 let Some(import) = applied.config.egress.get(port) else {
                     return Err(CloseReason::NoLongerImported);
                 };
-                let server = server.as_deref();
-                server.map_or(Ok(()), check_peer)?;
 
                 let client = ImportClient {
                     transport: Transport::Tcp,
@@ -170,6 +168,9 @@ impl ConnectionKind {
                 if !client.is_admitted(&applied.config, *is_target_local) {
                     return Err(CloseReason::NoLongerAllowed(RefusalReason::PolicyDenied));
                 }
+
+                let server = server.as_deref();
+                server.map_or(Ok(()), check_peer)?;
 
                 // The old primary may not have learned of the promotion.
                 let cluster = applied.config.trust.cluster_of(server.map(|it| &it.id));

@@ -16,8 +16,9 @@ pub struct AnalyzeArgs {
     /// Print SARIF 2.1.0, the format of code scanning tools.
     #[arg(long)]
     pub sarif: bool,
-    /// Also warn about clients that the PeerAuthentications would deny, because they sent plaintext
-    /// within the last hour. Asks the agent of the cluster.
+    /// Also read the cluster: list its Services that the labels concern, and warn if the manifests
+    /// end a failover, or if their PeerAuthentications deny a client that sent plaintext within the
+    /// last hour.
     #[arg(long)]
     pub live: bool,
     /// A root namespace beside isthmus-system, as in the chart value sidecars.rootNamespaces. Can

@@ -1,5 +1,6 @@
 //! The fields of an agent's page `status` that the checks read.
 
+use agent_objects::service_labels::preview::LabelStatus;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
@@ -33,6 +34,7 @@ pub(crate) struct ReportedProblem {
 #[serde(default)]
 pub(crate) struct KubernetesStatus {
     pub(crate) dns: DnsStatus,
+    pub(crate) labels: Option<LabelStatus>,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]

@@ -1,18 +1,22 @@
 //! `analyze`: finds errors in manifests before they are applied. Needs no server, and a cluster
 //! only with `--live`.
 
+mod labels;
+
 use std::fmt::Write as _;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use agent_manifests::analysis::analyze;
 use agent_manifests::limits::MAX_FILE_BYTES;
+use agent_objects::service_labels::preview::ServicePreview;
 use agent_objects::source_state::{Problem, Severity};
 use agent_policy::Semantics;
 use agent_translate::MeshSettings;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use self::labels::Target;
 use super::plain_text;
 use crate::arguments::{AnalyzeArgs, Format};
 use crate::failure::{Failure, Kind};
@@ -27,6 +31,8 @@ pub struct Analysis {
     pub objects: usize,
     /// The errors, by file and line.
     pub findings: Vec<Problem>,
+    /// What the two labels do to each Service.
+    pub services: Vec<ServicePreview>,
 }
 
 /// Analyses the files and prints the result. Fails if there are errors.
@@ -58,7 +64,7 @@ pub async fn run(arguments: &AnalyzeArgs, output: Format) -> Result<(), Failure>
     );
 
     let mut findings = analysis.problems.clone();
-    if arguments.live {
+    if arguments.live && analysis.has_peer_authentications() {
         findings.extend(
             plain_text::fetch(&arguments.cluster)
                 .await?
@@ -66,10 +72,19 @@ pub async fn run(arguments: &AnalyzeArgs, output: Format) -> Result<(), Failure>
         );
     }
 
+    let target = if arguments.live {
+        Target::live(&arguments.cluster, &analysis.manifests).await?
+    } else {
+        Target::empty(&analysis.manifests)
+    };
+    let services = target.preview(&analysis.manifests);
+    findings.extend(labels::ended_failovers(&services));
+
     let analysis = Analysis {
         files: files.len(),
         objects: analysis.objects,
         findings,
+        services,
     };
 
     if analysis.objects == 0 && analysis.findings.is_empty() {
@@ -196,7 +211,7 @@ impl Analysis {
 
 impl Report for Analysis {
     fn to_text(&self) -> String {
-        let mut text = String::new();
+        let mut text = labels::to_text(&self.services);
         for finding in &self.findings {
             let severity = if finding.severity == Severity::Error {
                 "error"
@@ -262,6 +277,7 @@ mod tests {
             files: files.len(),
             objects,
             findings,
+            services: Vec::new(),
         };
 
         let text = analysis.to_text();

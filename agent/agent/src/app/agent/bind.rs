@@ -34,6 +34,7 @@ use crate::config::Config;
 use crate::gateway_hosts::GatewayHosts;
 use crate::global_hosts::GlobalHosts;
 use crate::jwks::JwksFailures;
+use crate::label_state::LabelState;
 use crate::load::Loads;
 use crate::mesh::analysis::AnalysisTask;
 use crate::metrics::Metrics;
@@ -163,12 +164,14 @@ impl Agent {
             local_api = local_api
                 .with_assigned_ports()
                 .with_local_addresses(api.client());
+            let labels = LabelState {
+                cluster: config.cluster.clone(),
+                inventory: feeds.labels.clone(),
+                observed: feeds.observed.clone(),
+                view: effective_view_seen.clone(),
+            };
             let webhooks = shared
-                .bind_webhooks(
-                    mesh.sidecars.as_ref(),
-                    effective_view_seen.clone(),
-                    &mut registry,
-                )
+                .bind_webhooks(mesh.sidecars.as_ref(), labels.clone(), &mut registry)
                 .await?;
             let parts = Parts {
                 config: &config,
@@ -187,6 +190,7 @@ impl Agent {
                     checked: analysis.checked.subscribe(),
                 },
                 webhooks,
+                labels,
             };
             let tasks = kubernetes.insert(KubernetesTasks::new(parts, &mut registry));
 

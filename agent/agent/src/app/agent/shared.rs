@@ -8,7 +8,7 @@ use federation_client::{AgentHandle, RequestCounts};
 use federation_kit::daemon::Process;
 use federation_kit::exit::Failure;
 use federation_kit::expiry::Certificates;
-use federation_model::{CertificateKind, FederationView};
+use federation_model::CertificateKind;
 use federation_trust::LocalCa;
 use prometheus_client::registry::Registry;
 use tokio::sync::watch;
@@ -21,6 +21,7 @@ use crate::control::{LocalApi, RequestLimits};
 use crate::injection::sidecars::SidecarTasks;
 use crate::injection::webhooks::WebhookTasks;
 use crate::jwks::JwksFailures;
+use crate::label_state::LabelState;
 use crate::load::Loads;
 use crate::mesh::MeshChannels;
 use crate::metrics::Metrics;
@@ -75,11 +76,11 @@ impl Shared {
     pub(super) async fn bind_webhooks(
         &self,
         sidecars: Option<&SidecarTasks>,
-        view: watch::Receiver<Arc<FederationView>>,
+        labels: LabelState,
         registry: &mut Registry,
     ) -> Result<Option<WebhookTasks>, Failure> {
         let injector = sidecars.map(|sidecars| sidecars.injector.clone());
-        let tasks = WebhookTasks::bind(&self.config, injector, view, registry).await?;
+        let tasks = WebhookTasks::bind(&self.config, injector, labels, registry).await?;
         if let Some(tasks) = &tasks {
             let certificate = tasks.certificate.clone();
             self.certificates

@@ -70,6 +70,7 @@ async fn watch_kubernetes(
         mut observed,
         gateways,
         mut mesh,
+        ..
     } = feeds;
 
     let status = source.status();

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use agent_mcs::labeled::LabeledService;
-use agent_objects::service_labels::{Decision, ExportByLabel, LabelSettings, Labels};
+use agent_objects::service_labels::LabelInventory;
 use agent_objects::source_state::Problem;
-use agent_objects::{Finding, Kind, ObjectKey};
+use agent_objects::{Finding, Kind, LocalObjects, ObjectKey};
 use federation_model::{Namespace, ServiceId};
 use k8s_openapi::api::core::v1::Service;
 
@@ -14,33 +14,34 @@ use super::{Index, Touched};
 
 #[derive(Debug, Default)]
 pub(in crate::source) struct LabelIndex {
-    pub(in crate::source) settings: LabelSettings,
-    /// Only the namespaces that have one of the labels.
-    namespaces: BTreeMap<Namespace, Labels>,
+    pub(in crate::source) inventory: LabelInventory,
     /// Only the Services that have findings.
     findings: BTreeMap<ServiceId, Vec<Finding>>,
-    /// The Services that have changed since the last [`Index::update_labels`].
-    changed: BTreeSet<ServiceId>,
+    /// The Services whose endpoints have changed since the last [`Index::update_labels`].
+    changed_endpoints: BTreeSet<ServiceId>,
 }
 
 impl LabelIndex {
-    pub(in crate::source) fn service_changed(&mut self, id: &ServiceId) {
-        self.changed.insert(id.clone());
+    pub(super) fn from_snapshot(objects: &LocalObjects) -> Self {
+        Self {
+            inventory: LabelInventory::restore(objects),
+            ..Self::default()
+        }
     }
 
-    pub(in crate::source) fn starts_exports(&self) -> bool {
-        self.settings.export_by_label != ExportByLabel::Off
+    pub(super) fn endpoints_changed(&mut self, id: &ServiceId) {
+        self.changed_endpoints.insert(id.clone());
     }
 
     /// The labels that have no effect.
     pub(in crate::source) fn problems(&self) -> Vec<Problem> {
         let mut problems = Vec::new();
-        for (name, labels) in &self.namespaces {
+        for (name, labels) in self.inventory.namespaces() {
             let key = ObjectKey {
                 namespace: "".into(),
                 name: name.as_str().into(),
             };
-            for finding in self.settings.namespace_findings(name, *labels) {
+            for finding in self.inventory.settings.namespace_findings(name, *labels) {
                 problems.push(Problem::ignored_metadata(
                     &Namespace::RESOURCE,
                     key.clone(),
@@ -73,39 +74,23 @@ impl LabelIndex {
 }
 
 impl Index {
-    pub(in crate::source) fn set_namespace_labels(
-        &mut self,
-        name: &Namespace,
-        labels: Labels,
-    ) -> Touched {
-        let namespaces = &mut self.labels.namespaces;
-        let before = if labels == Labels::default() {
-            namespaces.remove(name)
-        } else {
-            namespaces.insert(name.clone(), labels)
-        };
-        if before.unwrap_or_default() == labels {
-            return Touched::default();
-        }
-
-        let services = self.local.service_ids().filter(|id| id.namespace == *name);
-        self.labels.changed.extend(services.cloned());
-        Touched::problems(true)
-    }
-
-    /// Decides again for the Services that have changed, or whose endpoints or namespace have.
+    /// Decides again for the Services that a change concerns. The caller waits until the signs of
+    /// state are listed, because a database would inherit the labels before that.
     pub(in crate::source) fn update_labels(&mut self) -> Touched {
         let mut touched = Touched::default();
+        let mut changed = self.labels.inventory.update();
+        changed.append(&mut self.labels.changed_endpoints);
 
-        for id in std::mem::take(&mut self.labels.changed) {
-            let mut decision = Decision::default();
-            let mut labeled = None;
-            if let Some(service) = self.local.service(&id) {
-                let inherited = self.labels.namespaces.get(&id.namespace).copied();
-                let settings = &self.labels.settings;
-                decision = settings.decide(&id, service, inherited.unwrap_or_default());
-                labeled = LabeledService::new(service, &decision, self.local.has_ready_pod(&id));
-            }
+        for id in changed {
+            let inventory = &self.labels.inventory;
+            let decision = inventory.decide(&id);
+            let labeled = inventory
+                .service(&id)
+                .and_then(|it| LabeledService::new(it, &decision, self.local.has_ready_pod(&id)))
+                .map(|labeled| LabeledService {
+                    export_annotations: inventory.export_annotations(&id),
+                    ..labeled
+                });
 
             self.mesh
                 .set_failover_label(&id, decision.failover == Some(Ok(())));
@@ -114,5 +99,18 @@ impl Index {
         }
 
         touched
+    }
+
+    /// Copies the history to the objects that the snapshot stores. A deleted export leaves these
+    /// objects in the same publication in which its annotations enter the history.
+    pub(in crate::source) fn store_label_history(&mut self) -> Touched {
+        let history = self.labels.inventory.history();
+        let stored = &mut self.local.tables().service_history;
+
+        let has_changed = stored != history;
+        if has_changed {
+            stored.clone_from(history);
+        }
+        Touched::local(has_changed)
     }
 }

@@ -188,14 +188,6 @@ impl LocalIndex {
         Some((Arc::clone(service), slices))
     }
 
-    pub(super) fn service(&self, id: &ServiceId) -> Option<&Service> {
-        self.services.get(id).map(AsRef::as_ref)
-    }
-
-    pub(super) fn service_ids(&self) -> impl Iterator<Item = &ServiceId> {
-        self.services.keys()
-    }
-
     /// An endpoint without the condition is ready (discovery/v1).
     pub(super) fn has_ready_pod(&self, id: &ServiceId) -> bool {
         let slices = self.slices.get(id).into_iter().flat_map(BTreeMap::values);

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use agent_mcs::{crd, parse};
+use agent_objects::service_labels::KnownExport;
 use agent_objects::{Document, Finding, Kind, ObjectKey, Resource, ServiceExport, decode};
 
 use super::put;
@@ -28,8 +29,14 @@ impl WatchedKind for ServiceExports {
 
             // An export ends when its deletion is requested, whatever its finalizers wait for.
             let local = if object.deleting {
+                index.labels.inventory.set_export(&id, None);
                 index.local.remove_export(&id)
             } else {
+                let known = KnownExport {
+                    export: Arc::clone(&export),
+                    is_generated: object.managed,
+                };
+                index.labels.inventory.set_export(&id, Some(known));
                 index.local.set_export(id.clone(), export)
             };
 
@@ -46,6 +53,7 @@ impl WatchedKind for ServiceExports {
             return Touched::default();
         };
 
+        index.labels.inventory.set_export(&id, None);
         let observed = index.observed.exports.remove(&id).is_some();
         Touched {
             local: index.local.remove_export(&id),

@@ -75,7 +75,8 @@ impl WatchedKind for Namespaces {
 fn set(index: &mut Index, name: &Namespace, metadata: Option<Metadata>) -> Touched {
     let exists = metadata.is_some();
     let labels = metadata.as_ref().map(|it| Labels::read(&it.labels));
-    let by_labels = index.set_namespace_labels(name, labels.unwrap_or_default());
+    let inventory = &mut index.labels.inventory;
+    let has_new_labels = inventory.set_namespace(name, labels.unwrap_or_default());
 
     let user = metadata
         .as_ref()
@@ -98,6 +99,6 @@ fn set(index: &mut Index, name: &Namespace, metadata: Option<Metadata>) -> Touch
     Touched {
         local,
         observed: set(&mut index.observed.namespaces),
-        ..by_labels
+        ..Touched::problems(has_new_labels)
     }
 }

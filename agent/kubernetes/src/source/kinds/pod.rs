@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use agent_objects::service_labels::evidence::{self, Evidence};
 use agent_objects::{Document, Finding, ObjectKey, Resource};
 use agent_translate::cluster::MeshPod;
 
@@ -11,14 +12,7 @@ use crate::source::index::{Index, Touched};
 pub(in crate::source) struct Pods;
 
 impl Pods {
-    pub(in crate::source) const RESOURCE: Resource = Resource {
-        kind: "Pod",
-        plural: "Pods",
-        group: "",
-        versions: &["v1"],
-        namespaced: true,
-        without_crd: None,
-    };
+    pub(in crate::source) const RESOURCE: Resource = evidence::POD;
 }
 
 impl WatchedKind for Pods {
@@ -35,13 +29,22 @@ impl WatchedKind for Pods {
         let pod = MeshPod::decode(document)?;
         let has_sidecar = pod.has_sidecar();
 
+        let mut evidence = Evidence::decode(&Self::RESOURCE, document)?;
+        if let Some(evidence) = &mut evidence {
+            evidence.share_labels(&pod.labels);
+        }
+
         Ok(Box::new(move |index| {
+            let inventory = &mut index.labels.inventory;
+            inventory.set_evidence(&Self::RESOURCE, &key, evidence);
             index.mesh.set_pod(key, pod, has_sidecar);
             Touched::default()
         }))
     }
 
     fn remove(&self, key: &ObjectKey, index: &mut Index) -> Touched {
+        let inventory = &mut index.labels.inventory;
+        inventory.set_evidence(&Self::RESOURCE, key, None);
         index.mesh.remove_pod(key);
         Touched::default()
     }

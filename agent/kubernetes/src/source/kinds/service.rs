@@ -8,7 +8,7 @@ use std::sync::Arc;
 use agent_mcs::content::DerivedContent;
 use agent_mcs::observed::{ObjectName, ObservedObject};
 use agent_mcs::parse;
-use agent_objects::service_labels::READ_LABELS;
+use agent_objects::service_labels;
 use agent_objects::{DerivedService, Document, Finding, Kind, ObjectKey, Resource, decode, names};
 use agent_translate::cluster::waypoint_labels;
 use federation_model::ServiceId;
@@ -102,7 +102,8 @@ impl WatchedKind for Services {
             };
             let gateways = index.gateways.set_service(&id, exportable.as_ref());
             index.mesh.set_service(&id, cluster_ips);
-            index.labels.service_changed(&id);
+            let of_user = exportable.as_ref().map(|(service, _)| Arc::clone(service));
+            index.labels.inventory.set_service(&id, of_user);
 
             let addresses = set_derived(index, &id, derived);
             let local = match exportable {
@@ -127,7 +128,7 @@ impl WatchedKind for Services {
 
         let gateways = index.gateways.set_service(&id, None);
         index.mesh.set_service(&id, None);
-        index.labels.service_changed(&id);
+        index.labels.inventory.set_service(&id, None);
 
         let local = index.local.remove_service(&id) | set_derived(index, &id, None);
         Touched {
@@ -213,35 +214,24 @@ fn reduced(service: Service) -> Service {
         ..ServiceSpec::default()
     });
 
-    // A setting of the ServiceExport on the Service makes the export invalid.
-    let misplaced = |entries: &Option<BTreeMap<String, String>>| {
-        let entries = entries
-            .iter()
-            .flatten()
-            .filter(|(key, _)| names::is_for_export(key));
-        entries
-            .map(|(key, value)| (key.clone(), value.clone()))
-            .collect::<BTreeMap<_, _>>()
-    };
-    let annotations = misplaced(&service.metadata.annotations);
-    let mut labels = misplaced(&service.metadata.labels);
+    let annotations = settings(service.metadata.annotations.as_ref());
+    let mut labels = settings(service.metadata.labels.as_ref());
     labels.extend(waypoint_labels(&service.metadata));
 
     let ObjectMeta {
         namespace,
         name,
         uid,
-        labels: all_labels,
+        owner_references,
         ..
     } = service.metadata;
-    let all_labels = all_labels.into_iter().flatten();
-    labels.extend(all_labels.filter(|(key, _)| READ_LABELS.contains(&key.as_str())));
 
     Service {
         metadata: ObjectMeta {
             namespace,
             name,
             uid,
+            owner_references,
             labels: Some(labels).filter(|labels| !labels.is_empty()),
             annotations: Some(annotations).filter(|annotations| !annotations.is_empty()),
             ..ObjectMeta::default()
@@ -249,4 +239,14 @@ fn reduced(service: Service) -> Service {
         spec,
         status: None,
     }
+}
+
+/// The labels or annotations that the agent reads. The settings of a ServiceExport are among them,
+/// because on the Service they limit the export, or make it invalid.
+fn settings(entries: Option<&BTreeMap<String, String>>) -> BTreeMap<String, String> {
+    let entries = entries.into_iter().flatten();
+    entries
+        .filter(|(key, _)| names::is_for_export(key) || service_labels::reads_key(key))
+        .map(|(key, value)| (key.clone(), value.clone()))
+        .collect()
 }

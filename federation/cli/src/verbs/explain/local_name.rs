@@ -1,5 +1,6 @@
 //! Where a name in `cluster.local` leads.
 
+use agent_objects::service_labels::is_data_store_number;
 use federation_health::diagnostics::LocalName;
 use federation_model::ServiceId;
 
@@ -36,12 +37,19 @@ impl Explanation {
                 self.causes.notes.push(note);
                 self.judge_plain_service(use_import);
             }
+            None if self.has_data_store_port() => self.judge_plain_service(use_import),
             None => self.judge_plain_service(format!(
                 "{use_import}, or run in {from}: kubectl -n {} label service {} \
                  isthmus.dev/cluster-local=failover",
                 service.namespace, service.name
             )),
         }
+    }
+
+    /// The failover label would send the writes of such a service to another cluster.
+    fn has_data_store_port(&self) -> bool {
+        let mut ports = self.ports.iter();
+        ports.any(|port| is_data_store_number(port.number.into()))
     }
 
     /// The servers know the Service of the client cluster only if that cluster exports it.
