@@ -17,6 +17,7 @@ pub(crate) mod proxies;
 mod services;
 mod targets;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
@@ -84,6 +85,26 @@ impl FailoverAccess {
         } else {
             !guard.is_at_gateways || port.admits_without_proxy(client, &self.namespaces)
         }
+    }
+
+    /// The workloads, as `namespace/name`, that cannot reach other clusters at some port of a
+    /// service. Pods in the network of a node are left out.
+    pub fn denied_workloads(&self, service: &ServiceId) -> BTreeSet<String> {
+        let guard = self.guards.get(service);
+        let mut denied = BTreeSet::new();
+
+        for (port, protocol) in guard.iter().flat_map(|guard| guard.ports.keys()) {
+            let id = ServicePortId {
+                service: service.clone(),
+                port: *port,
+            };
+            for pod in self.workloads.iter() {
+                if !pod.is_in_node_network && !self.admits(pod, &id, *protocol) {
+                    denied.insert(format!("{}/{}", pod.namespace, pod.info.name));
+                }
+            }
+        }
+        denied
     }
 
     /// Whether the NetworkPolicies of a Service's pods admit a pod on all ports.

@@ -14,7 +14,7 @@ use futures::future::try_join_all;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use self::affected::AffectedResource;
+use self::affected::Effects;
 use self::plan::Plan;
 use super::snapshot;
 use super::status::{self, ServerState};
@@ -44,8 +44,8 @@ pub(super) struct Upgraded {
     backup: Option<PathBuf>,
     /// Pods (`context: namespace/name`) that get the new sidecar when they are replaced.
     old_sidecars: Vec<String>,
-    /// What this release rejects or applies only in part.
-    affected_resources: Vec<AffectedResource>,
+    #[serde(flatten)]
+    effects: Effects,
     /// Only with `--dry-run`.
     #[serde(skip_serializing_if = "Option::is_none")]
     manifests: Option<String>,
@@ -91,7 +91,7 @@ pub(super) async fn run(
     let mut upgraded = Upgraded {
         version: VERSION,
         contexts: clusters.iter().map(|it| it.context.clone()).collect(),
-        affected_resources: upgrade.affected_resources(&agents).await?,
+        effects: upgrade.effects(&agents).await?,
         ..Upgraded::default()
     };
 
@@ -99,8 +99,10 @@ pub(super) async fn run(
         upgraded.manifests = Some(manifests.concat());
         return print(&upgraded, output);
     }
-    if !arguments.force && upgraded.affected_resources.iter().any(|it| it.new) {
-        return stop_for_resources(upgraded, output);
+    if !arguments.force
+        && let Some(failure) = reason_to_stop(&upgraded.effects)
+    {
+        return stop(upgraded, output, failure);
     }
 
     upgraded.backup = upgrade.servers(&servers, &home).await?;
@@ -115,17 +117,30 @@ pub(super) async fn run(
     print(&upgraded, output)
 }
 
-/// Fails the command. The JSON report lists the affected resources, and no upgraded context.
-fn stop_for_resources(mut upgraded: Upgraded, output: Format) -> Result<(), Failure> {
+fn reason_to_stop(effects: &Effects) -> Option<Failure> {
+    if effects.losses.iter().any(|it| it.loss.ends_failover) {
+        return Some(problem(
+            "the upgrade would end the failovers that are listed as in use, so nothing was upgraded",
+            "take the listed step or wait for ready local pods, and run this command again; or add --force to upgrade anyway",
+        ));
+    }
+
+    if effects.affected_resources.iter().any(|it| it.new) {
+        return Some(problem(
+            "the upgrade would change the effect of the resources that are listed as new, so nothing was upgraded",
+            "correct them and run this command again, or add --force to upgrade anyway",
+        ));
+    }
+    None
+}
+
+/// Fails the command. The JSON report lists the effects, and no upgraded context.
+fn stop(mut upgraded: Upgraded, output: Format, failure: Failure) -> Result<(), Failure> {
     if output == Format::Json {
         upgraded.contexts.clear();
         print(&upgraded, output)?;
     }
-
-    Err(problem(
-        "the upgrade would change the effect of the resources that are listed as new, so nothing was upgraded",
-        "correct them and run this command again, or add --force to upgrade anyway",
-    ))
+    Err(failure)
 }
 
 /// Gives the clusters of a release before 0.4 their encrypted copy of the CA.
@@ -183,11 +198,8 @@ impl<'a> Upgrade<'a> {
     }
 
     /// Lists them on standard error at once: the command can still stop, or print manifests.
-    async fn affected_resources(
-        &self,
-        agents: &[Change<'_>],
-    ) -> Result<Vec<AffectedResource>, Failure> {
-        let mut all = Vec::new();
+    async fn effects(&self, agents: &[Change<'_>]) -> Result<Effects, Failure> {
+        let mut all = Effects::default();
         for Change {
             cluster, values, ..
         } in agents
@@ -196,11 +208,16 @@ impl<'a> Upgrade<'a> {
                 "checking the mesh resources of {}",
                 cluster.context
             ));
-            all.extend(affected::find(self.connection, &self.helm, cluster, values).await?);
+            let found = affected::find(self.connection, &self.helm, cluster, values).await?;
+            all.affected_resources.extend(found.affected_resources);
+            all.losses.extend(found.losses);
         }
 
-        if !all.is_empty() {
-            note(affected::to_text(&all));
+        if !all.affected_resources.is_empty() {
+            note(affected::resources_to_text(&all.affected_resources));
+        }
+        if !all.losses.is_empty() {
+            note(affected::losses_to_text(&all.losses));
         }
 
         Ok(all)

@@ -29,7 +29,6 @@ const FIRST_CHANGE: &str = "upgrading the CRDs and agents";
 
 /// Upgrades a cluster with one route, whose running agent reports these problems.
 fn upgrade(regex: &str, reported: Value, arguments: &[&str]) -> (Output, String) {
-    let cluster = FakeCluster::new();
     let rule =
         json!({"match": [{"uri": {"regex": regex}}], "route": [{"destination": {"host": "web"}}]});
     let route = json!({
@@ -39,7 +38,13 @@ fn upgrade(regex: &str, reported: Value, arguments: &[&str]) -> (Output, String)
         "spec": {"hosts": ["web"], "http": [rule]},
     });
 
-    cluster.write("objects.json", &route.to_string());
+    upgrade_objects(&[route], reported, arguments)
+}
+
+fn upgrade_objects(objects: &[Value], reported: Value, arguments: &[&str]) -> (Output, String) {
+    let cluster = FakeCluster::new();
+    let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
+    cluster.write("objects.json", &list.to_string());
 
     let agent = forward_to_agent(vec![(
         "/status",
@@ -109,5 +114,42 @@ fn upgrade_continues_with_force_or_without_a_new_problem() {
             is_listed,
             "{errors}"
         );
+    }
+}
+
+#[test]
+fn upgrade_stops_only_if_a_service_loses_a_failover_in_progress() {
+    let labels = json!({"isthmus.dev/cluster-local": "failover"});
+    let metadata = json!({"name": "shop", "labels": labels});
+    let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata});
+    let service = json!({
+        "apiVersion": "v1",
+        "kind": "Service",
+        "metadata": {"name": "db", "namespace": "shop"},
+        "spec": {"selector": {"app": "db"}, "ports": [{"port": 5432}]},
+    });
+    let labels = json!({
+        "endpointslice.kubernetes.io/managed-by": "isthmus.dev",
+        "isthmus.dev/failover-endpoints": "true",
+        "kubernetes.io/service-name": "db",
+    });
+
+    let gateways = json!([{"addresses": ["10.1.0.9"]}]);
+    for (endpoints, arguments, continues) in [
+        (json!([]), [].as_slice(), true),
+        (gateways.clone(), &[], false),
+        (gateways, &["--force"], true),
+    ] {
+        let slice = json!({
+            "apiVersion": "discovery.k8s.io/v1",
+            "kind": "EndpointSlice",
+            "metadata": {"name": "db-failover", "namespace": "shop", "labels": labels},
+            "endpoints": endpoints,
+        });
+
+        let objects = [namespace.clone(), service.clone(), slice];
+        let (_, errors) = upgrade_objects(&objects, json!([]), arguments);
+        assert!(errors.contains("it no longer fails over"), "{errors}");
+        assert_eq!(errors.contains(FIRST_CHANGE), continues, "{errors}");
     }
 }

@@ -5,17 +5,18 @@ use std::sync::Arc;
 
 use agent_exports::LocalView;
 use agent_imports::{FailoverContext, PlanConfig, VipView, plan};
+use agent_objects::service_labels::LabelInventory;
 use agent_objects::source_state::{Problem, Reason, Severity, Subject};
 use agent_objects::{
-    AnyKind, Document, Finding, KINDS, Kind, LocalObjects, ObjectKey, Resource, RouteObject,
-    SLICE_MANAGED_BY, ServiceExport, Verdict, is_security_policy,
+    AnyKind, CNI_POLICY_KINDS, Document, Finding, KINDS, Kind, LocalObjects, ObjectKey, Resource,
+    RouteObject, SLICE_MANAGED_BY, ServiceExport, Verdict, fails_closed,
 };
 use agent_policy::{ByNamespace, Certificate};
 use agent_translate::analysis::{self, Inventory};
 use agent_translate::cluster::{EndpointFilter, MeshObjects, MeshPod};
 use agent_translate::ingress::contents::{Contents, Reference, References};
 use agent_translate::{Input, MeshSettings, Translator};
-use federation_model::{ClusterId, FederationView, IpFamily};
+use federation_model::{ClusterId, FederationView, IpFamily, TrustDomain};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
@@ -35,7 +36,7 @@ pub(super) struct ClusterState {
     pub(super) invalid: Vec<Problem>,
     /// The routes among them that the running agent does not accept either.
     pub(super) rejected_routes: Vec<Subject>,
-    mesh: MeshObjects,
+    pub(super) mesh: MeshObjects,
     secrets: BTreeSet<ObjectKey>,
 }
 
@@ -120,6 +121,14 @@ impl ClusterState {
             _ => {}
         }
 
+        let mut of_cni = CNI_POLICY_KINDS.iter();
+        if let Some(kind) = of_cni.find(|it| (it.group, it.kind) == (group, header.kind.as_str())) {
+            let policies = &mut self.objects.cni_policies;
+            let of_kind = policies.get_or_insert_with(&kind.title().to_owned(), Default::default);
+            of_kind.insert(key, ());
+            return Ok(());
+        }
+
         let is_kind = |kind: &&AnyKind| {
             (kind.resource.group, kind.resource.kind) == (group, header.kind.as_str())
         };
@@ -160,7 +169,8 @@ impl ClusterState {
             Verdict::Unsupported => kind.is_of_istio() || !own_parents.is_empty(),
             Verdict::Unused => false,
         };
-        if !is_rejected {
+        // Without proxies, the other resources can belong to an Istio.
+        if !is_rejected || !(self.settings.has_proxies() || fails_closed(kind)) {
             return;
         }
 
@@ -174,7 +184,7 @@ impl ClusterState {
             self.rejected_routes.push(subject.clone());
         }
 
-        let effect = if is_security_policy(kind) {
+        let effect = if fails_closed(kind) {
             "the policy fails closed"
         } else {
             "the resource does not apply"
@@ -231,16 +241,29 @@ impl ClusterState {
         findings
     }
 
-    fn plan_config(&self) -> Option<PlanConfig> {
-        let registered = self
-            .view
-            .clusters
-            .get(&self.id)
-            .map(|cluster| cluster.trust_domain.clone());
+    /// The Services and pods, with the failovers that the labels of namespaces ask for too.
+    pub(super) fn mesh_with_labels(&self, labels: &LabelInventory) -> MeshObjects {
+        let mut mesh = self.mesh.clone();
+        for id in labels.service_ids() {
+            if let Some(service) = mesh.services.get_mut(id) {
+                let has_label = labels.decide(id).failover == Some(Ok(()));
+                Arc::make_mut(service).has_failover_label = has_label;
+            }
+        }
+        mesh
+    }
 
+    pub(super) fn trust_domain(&self) -> Option<TrustDomain> {
+        match self.view.clusters.get(&self.id) {
+            Some(cluster) => Some(cluster.trust_domain.clone()),
+            None => self.id.as_str().parse().ok(),
+        }
+    }
+
+    fn plan_config(&self) -> Option<PlanConfig> {
         Some(PlanConfig {
             cluster: self.id.clone(),
-            trust_domain: registered.or_else(|| self.id.as_str().parse().ok())?,
+            trust_domain: self.trust_domain()?,
             bundle: None,
             vip_view: VipView::new(&[IpFamily::IPv4, IpFamily::IPv6], &[]).ok()?,
             listen_ports: None,

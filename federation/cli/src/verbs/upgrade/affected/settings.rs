@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use agent_inject::gateway::Exposure;
+use agent_objects::service_labels::ExportByLabel;
 use agent_policy::{ISTIO_ROOT, Semantics};
-use agent_translate::MeshSettings;
+use agent_translate::{MeshSettings, Proxies};
 use serde::Deserialize;
 
 #[derive(Default, Deserialize)]
@@ -12,7 +13,27 @@ use serde::Deserialize;
 struct Config {
     /// Empty for the default.
     cluster_domain: String,
+    source: Source,
     sidecars: Option<Sidecars>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Source {
+    kubernetes: KubernetesSource,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct KubernetesSource {
+    export_by_label: ExportByLabel,
+}
+
+/// What the agent of this release would use.
+#[derive(Debug)]
+pub(super) struct Settings {
+    pub(super) mesh: MeshSettings,
+    pub(super) export_by_label: ExportByLabel,
 }
 
 /// The keys that decide what the agent rejects.
@@ -26,12 +47,13 @@ struct Sidecars {
     ingress: Option<Exposure>,
 }
 
-/// `None`: the agent reads no mesh resources. They can belong to Istio then.
-pub(super) fn from_config(config: &str, system: &str) -> Result<Option<MeshSettings>, String> {
+pub(super) fn from_config(config: &str, system: &str) -> Result<Settings, String> {
     let config: Config = toml::from_str(config).map_err(|error| format!("agent.toml: {error}"))?;
-    let Some(sidecars) = config.sidecars else {
-        return Ok(None);
+    let proxies = match config.sidecars {
+        Some(_) => Proxies::OfPods,
+        None => Proxies::None,
     };
+    let sidecars = config.sidecars.unwrap_or_default();
 
     let mut root = vec![system];
     root.extend(sidecars.root_namespaces.iter().map(String::as_str));
@@ -39,7 +61,8 @@ pub(super) fn from_config(config: &str, system: &str) -> Result<Option<MeshSetti
         root.push(ISTIO_ROOT);
     }
 
-    Ok(Some(MeshSettings {
+    let mesh = MeshSettings {
+        proxies,
         cluster_domain: config.cluster_domain.parse().unwrap_or_default(),
         root: root.into_iter().flat_map(str::parse).collect(),
         ingress_namespace: if sidecars.ingress.is_some() {
@@ -52,5 +75,10 @@ pub(super) fn from_config(config: &str, system: &str) -> Result<Option<MeshSetti
         semantics: sidecars.semantics,
         envoy_filter_namespaces: sidecars.envoy_filter_namespaces,
         ..MeshSettings::default()
-    }))
+    };
+
+    Ok(Settings {
+        mesh,
+        export_by_label: config.source.kubernetes.export_by_label,
+    })
 }

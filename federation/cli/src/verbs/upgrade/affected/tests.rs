@@ -1,3 +1,5 @@
+mod losses;
+
 use std::sync::Arc;
 
 use agent_manifests::yaml::{self, Node};
@@ -36,7 +38,7 @@ fn state_with_config(
     let objects: Vec<Value> = documents.iter().map(Node::to_json).collect();
     let settings = settings::from_config(config, "isthmus-system")
         .unwrap()
-        .unwrap();
+        .mesh;
 
     let secrets = secrets.iter().map(|&(namespace, name)| ObjectKey {
         namespace: namespace.into(),
@@ -184,12 +186,13 @@ fn upgrade_fails_for_a_pod_that_cannot_be_decoded() {
 }
 
 #[test]
-fn upgrade_checks_no_resources_without_a_mesh() {
-    assert!(
-        settings::from_config("cluster = 'east'", "isthmus-system")
-            .unwrap()
-            .is_none()
-    );
+fn upgrade_checks_only_the_policies_of_a_cluster_without_proxies() {
+    let route = istio("VirtualService", "shop/web", "{hosts: 3}");
+    let policy = istio("AuthorizationPolicy", "shop/web", "{rules: 3}");
+    let resources = route + &policy.replace("networking.istio.io", "security.istio.io");
+
+    let state = state_with_config("", &resources, &[], FederationView::default());
+    assert_eq!(listed(&state), ["AuthorizationPolicy shop/web field"]);
 }
 
 #[test]
