@@ -17,6 +17,7 @@ mod diagnostics;
 mod difference;
 mod generated;
 mod incremental;
+mod limits;
 mod mutated;
 mod outputs;
 mod render;
