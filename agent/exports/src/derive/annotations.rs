@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use agent_objects::names::{self, Place};
+use agent_objects::service_labels::{CLUSTER_LOCAL, Labels};
 use agent_objects::{Finding, ServiceExport};
 use agent_policy::health_check::HealthCheck;
 use federation_model::export::{MAX_NAMES, Protocol};
@@ -76,6 +77,13 @@ pub(crate) fn parse(
     check_names(export, context.service)?;
     let mut options = parse_values(&export.annotations, context)?;
     if let Some(service) = context.service {
+        if Labels::of_service(service).may_be_regional() {
+            let field = format!("Service: {}", Place::Label.field(CLUSTER_LOCAL));
+            return Err(invalid_field(
+                field,
+                "has a wrong name or value; correct it",
+            ));
+        }
         options.scope = limit_by_service(options.scope, service)?;
     }
     Ok(options)

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use agent_objects::service_labels::Labels;
 use agent_objects::{DEFAULT_NAMESPACE, LocalObjects, ObjectKey, ServiceExport, Slices};
 use federation_model::{Export, ExportKind, ExportScope, FederationView, ServiceId, UnixMillis};
 use k8s_openapi::api::core::v1::Service;
@@ -215,6 +216,12 @@ impl LocalViewBuilder {
         };
 
         let key = ObjectKey::from(id);
+        // The settings from before that label would let a later typing error in it start the export.
+        let labels = objects.service.as_deref().map(Labels::of_service);
+        if labels.is_some_and(Labels::is_regional) {
+            self.has_new_settings |= self.settings.exports.remove(&key).is_some();
+        }
+
         let last_valid = LastValid {
             options: self.settings.exports.get(&key),
             published_scope: self.published_scopes.get(id),

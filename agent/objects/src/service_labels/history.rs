@@ -85,7 +85,7 @@ impl ServiceHistory {
     }
 
     /// Keeps the records of deleted Services within [`MAX_DELETED_BYTES`]. The namespace with the
-    /// most bytes loses its oldest record first, so it cannot displace the records of another.
+    /// largest share loses its oldest record first, so it cannot displace the records of another.
     pub(super) fn trim(&mut self, exists: impl Fn(&ServiceId) -> bool) {
         let mut shares: BTreeMap<Namespace, Share> = BTreeMap::new();
         for (id, record) in self.records.iter().filter(|(id, _)| !exists(id)) {

@@ -82,6 +82,11 @@ impl Labels {
         self.failover == Some(Value::Only)
     }
 
+    /// Whether the label can be a mistyped `only`.
+    pub fn may_be_regional(self) -> bool {
+        self.failover == Some(Value::Invalid)
+    }
+
     /// Marks a missing label as invalid if one of the entries is an attempt to set it.
     fn or_attempts(mut self, entries: &BTreeMap<String, String>) -> Self {
         for key in entries.keys() {

@@ -312,6 +312,7 @@ async fn load_balancer_names_the_client() {
     let backend = backends::after_end("pod").await;
     let west = west(&pki, &backend, |settings| Config {
         proxy_protocol: true,
+        proxy_protocol_from: vec!["127.0.0.0/8".parse().unwrap()],
         ..settings
     })
     .await;
