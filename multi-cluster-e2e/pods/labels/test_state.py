@@ -13,7 +13,9 @@ from support.lab import SYSTEM, Json, applied, apply, kubectl, replace_pods, run
 from support.resources import CPU_SHARE, SERVERS_LABEL, resource
 
 NAMESPACE = "e2e-state"
-POSTGRES = "exec /usr/lib/postgresql/15/bin/postgres -D /var/lib/postgresql/data -c listen_addresses=* -p 7432 -c cluster_name=$CLUSTER"
+POSTGRES = (
+    "exec /usr/lib/postgresql/15/bin/postgres -D /var/lib/postgresql/data -c listen_addresses=* -p 7432 -c cluster_name=$CLUSTER"
+)
 REDIS = "cd /tmp && exec redis-server --protected-mode no --dbfilename $CLUSTER"
 WEB = "mkdir -p /tmp/web && cd /tmp/web && echo $CLUSTER >index.html && exec python3 -m http.server 8080"
 # Each command prints the cluster that answers.

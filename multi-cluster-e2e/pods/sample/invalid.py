@@ -51,7 +51,7 @@ def labeled_export(name: str) -> Json:
 
 
 def annotated_service(name: str) -> Json:
-    return with_metadata(service(name), annotations={"isthmus.dev/scope": "west"})
+    return with_metadata(service(name), annotations={"isthmus.dev/failover": "Manual"})
 
 
 def misspelled_service(name: str) -> Json:
