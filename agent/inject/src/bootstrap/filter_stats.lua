@@ -36,13 +36,17 @@ local function is_read(data, at, stop)
   local name = data:sub(from, after - 1)
   if name:find("^isthmus_") then return true end
   local is_standard = name:find("^istio%.")
-  if not is_standard and not name:find("^cluster%.[^./]+/[^./]+_%d+%..*upstream_") then return false end
+  -- These gauges show the connections that a promotion or a revocation must close.
+  local is_open = name:find("^cluster%..*%.upstream_rq_active$") or name:find("^listener_manager%.total_.*_draining$")
+  -- The name of an import can end with its active cluster.
+  local is_import = name:find("^cluster%.[^./]+/[^./]+_%d+@?[^./]*%..*upstream_")
+  if not (is_standard or is_open or is_import) then return false end
   -- The first field of a gauge (2), a counter (3) or a summary (4) is zero if nothing has happened.
   from, after = find(data, at, stop, 4, 4)
   local kind
   from, after, kind = find(data, from, after, 2, 4)
   from, after = find(data, from, after, 1, 1)
-  return (is_standard or kind ~= 2) and data:sub(from, after - 1):find("[^%z]")
+  return (is_standard or is_open or kind ~= 2) and data:sub(from, after - 1):find("[^%z]")
 end
 
 -- The gRPC frame of a StreamMetricsMessage, without those families.

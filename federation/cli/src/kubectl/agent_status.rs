@@ -34,7 +34,8 @@ pub(crate) struct ReportedProblem {
 #[serde(default)]
 pub(crate) struct KubernetesStatus {
     pub(crate) dns: DnsStatus,
-    pub(crate) labels: Option<LabelStatus>,
+    /// The lossy decoder knows no enums, so [`AgentStatus::labels`] decodes it.
+    labels: Value,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -47,5 +48,34 @@ impl AgentStatus {
     /// The agent can have any release, so a field with another format reads as empty.
     pub(crate) fn decode(page: &Value) -> Self {
         decode_lossy(page)
+    }
+
+    /// `None` while the agent starts, and in release 0.5.
+    pub(crate) fn labels(&self) -> Option<LabelStatus> {
+        LabelStatus::deserialize(&self.kubernetes.labels).ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use agent_objects::service_labels::{ExportByLabel, Sign};
+    use federation_model::testing::parse;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn status_has_the_labels_that_the_agent_writes() {
+        let labels = LabelStatus {
+            export_by_label: ExportByLabel::Namespaces,
+            earlier_signs: vec![(parse("shop/db"), Sign::StatefulSet)],
+            ..LabelStatus::default()
+        };
+        let page = json!({"version": "0.6.0", "kubernetes": {"labels": labels}});
+
+        let status = AgentStatus::decode(&page);
+        assert_eq!(status.labels(), Some(labels));
+        assert!(status.version.is_some());
+        assert_eq!(AgentStatus::decode(&json!({})).labels(), None);
     }
 }

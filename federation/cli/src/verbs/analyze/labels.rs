@@ -51,16 +51,13 @@ impl Target {
         )?;
 
         let page = serde_json::from_str(&page).map_err(|error| proxy::other_version(&error))?;
-        let status = AgentStatus::decode(&page)
-            .kubernetes
-            .labels
-            .ok_or_else(|| {
-                Failure::new(
-                    Kind::Refused,
-                    "the agent of the cluster is starting, or has an earlier release",
-                )
-                .hint("try again, or upgrade the cluster: isthmus upgrade")
-            })?;
+        let status = AgentStatus::decode(&page).labels().ok_or_else(|| {
+            Failure::new(
+                Kind::Refused,
+                "the agent of the cluster is starting, or has an earlier release",
+            )
+            .hint("try again, or upgrade the cluster: isthmus upgrade")
+        })?;
 
         let mut inventory =
             label_inventory::new(&cluster.namespace, status.export_by_label, &objects);

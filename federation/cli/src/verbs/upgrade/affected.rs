@@ -115,7 +115,7 @@ pub(super) async fn find(
     }
 
     // An agent that reports its labels already follows the rules that cause the losses.
-    if status.kubernetes.labels.is_none() {
+    if status.labels().is_none() {
         let before = Before {
             state: &state,
             labels: &label_inventory::new(&cluster.namespace, settings.export_by_label, &objects),
