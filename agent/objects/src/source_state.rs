@@ -21,7 +21,7 @@ pub struct SourceState {
     /// Whether the source has been read since the start. Until then, empty `objects` mean
     /// "unknown".
     pub loaded: bool,
-    /// The versions of all resources of the group `isthmus.dev`, also of invalid ones.
+    /// The versions of all resources of Isthmus and Istio, also of invalid ones.
     pub generations: Arc<Generations>,
 }
 

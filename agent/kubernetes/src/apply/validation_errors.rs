@@ -41,8 +41,15 @@ type Problems = BTreeMap<ResourceKey, Outcome>;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Outcome {
     problems: Vec<Problem>,
-    /// The version that was checked, for the kinds of Isthmus.
+    /// The version that was checked. A resource that replaces another one can have the same
+    /// problems, and needs its own report.
     generation: Option<Generation>,
+}
+
+impl Outcome {
+    fn uid(&self) -> Option<&str> {
+        Some(&self.generation.as_ref()?.uid)
+    }
 }
 
 /// Where errors are found.
@@ -133,10 +140,6 @@ pub async fn run(
 
 fn by_resource(source: &[Problem], routes: &[Problem], checked: &Generations) -> Problems {
     let mut outcomes = Problems::new();
-    for (key, generation) in checked {
-        outcomes.entry(key.clone()).or_default().generation = Some(generation.clone());
-    }
-
     for problem in source.iter().chain(routes) {
         let Some(Subject::Object(kind, key)) = &problem.object else {
             continue;
@@ -155,6 +158,12 @@ fn by_resource(source: &[Problem], routes: &[Problem], checked: &Generations) ->
                 .or_default()
                 .problems
                 .push(problem.clone());
+        }
+    }
+
+    for (key @ (kind, _), generation) in checked {
+        if kind.is_of_isthmus() || outcomes.contains_key(key) {
+            outcomes.entry(key.clone()).or_default().generation = Some(generation.clone());
         }
     }
 
@@ -243,13 +252,11 @@ impl Reporter {
 
         let current: Current = response.object().map_err(|error| error.to_string())?;
         let wanted = match &outcome.generation {
-            Some(checked) if checked.uid == current.metadata.uid => {
-                conditions::of_isthmus(problems, checked.generation)
-            }
-            None if kind.is_of_istio() => {
-                conditions::of_istio(problems, current.metadata.generation)
-            }
-            _ => Vec::new(),
+            // The resource was replaced, and the check of the new one follows.
+            Some(checked) if checked.uid != current.metadata.uid => return Ok(()),
+            _ if kind.is_of_istio() => conditions::of_istio(problems, current.metadata.generation),
+            Some(checked) => conditions::of_isthmus(problems, checked.generation),
+            None => Vec::new(),
         };
         if !wanted.is_empty() {
             self.write_status(&kind.object_path(version, name), &current, wanted)
@@ -269,7 +276,8 @@ impl Reporter {
         let reported = self
             .reported
             .get(key)
-            .map(|outcome| outcome.problems.as_slice())
+            .filter(|earlier| earlier.uid().is_none_or(|uid| Some(uid) == outcome.uid()))
+            .map(|earlier| earlier.problems.as_slice())
             .unwrap_or_default();
 
         for problem in problems

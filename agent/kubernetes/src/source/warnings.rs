@@ -85,9 +85,9 @@ fn mesh_labels(kind: &Resource, metadata: &Metadata) -> Vec<Warning> {
     requested.map(warning).collect()
 }
 
-/// `None` for the kinds whose resources get no conditions while they are valid.
+/// `None` for the kinds whose resources get no conditions for their errors.
 pub(super) fn generation(kind: &Resource, document: &Document<'_>) -> Option<Generation> {
-    if !kind.is_of_isthmus() {
+    if !kind.is_of_isthmus() && !kind.is_of_istio() {
         return None;
     }
 

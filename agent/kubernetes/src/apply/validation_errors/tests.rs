@@ -127,3 +127,35 @@ async fn errors_are_in_the_status_and_in_events_until_they_are_corrected() {
     .await
     .unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn replacement_with_the_same_error_gets_its_own_report() {
+    let fake = FakeApiServer::new();
+    let (_source, source) = watch::channel(Arc::default());
+    let (_problems, routes) = watch::channel(Arc::new(vec![problem("web", Severity::Error)]));
+    let (generations, checked) = watch::channel(Arc::default());
+    let (_trigger, watcher) = drain::channel();
+    let feeds = ProblemFeeds {
+        source,
+        routes,
+        checked,
+    };
+    let errors = WriteErrors::default().reporter("test");
+    tokio::spawn(run(fake.client(), feeds, errors, watcher));
+
+    let web = key("virtualservices", "shop/web");
+    for count in 1..=2 {
+        fake.edit(|store| {
+            store.remove(&web);
+            put(store, &web, json!({ "metadata": {}, "spec": {} }));
+        });
+        let generation = Generation::deserialize(&fake.get(&web).unwrap()["metadata"]).unwrap();
+        let resource = (&VirtualService::RESOURCE, "shop/web".to_owned().into());
+        generations.send_replace(Arc::new([(resource, generation)].into()));
+
+        let is_reported = async || {
+            !condition_of(&fake, "web").is_empty() && fake.calls_of("/events").len() == count
+        };
+        eventually(LONG, is_reported).await.unwrap();
+    }
+}
