@@ -15,7 +15,7 @@ SECTIONS = {
         "agent/policy/src/access/policies.rs",
         "agent/objects/src/sharing.rs",
     ],
-    "Annotations of a ServiceExport": ["agent/exports/src/derive/annotations.rs"],
+    "Annotations of a ServiceExport": ["agent/objects/src/service_export.rs", "agent/exports/src/derive/annotations.rs"],
     "Annotations of a Gateway": ["agent/translate/src/ingress/global/annotations.rs"],
     "Annotations of a pod": ["agent/inject/src/options.rs"],
 }

@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 
 use super::observed::ObjectName;
 
-pub use agent_objects::{SERVICE_NAME, SLICE_MANAGED_BY};
+pub use agent_objects::{FAILOVER_ENDPOINTS, SERVICE_NAME, SLICE_MANAGED_BY};
 
 /// The field manager of all writes.
 pub const FIELD_MANAGER: &str = "isthmus-agent";
@@ -33,8 +33,6 @@ pub const CONTENT_HASH: &str = "isthmus.dev/content";
 /// The label of a derived Service whose EndpointSlices list the preferred local pods, and of the
 /// EndpointSlices without gateways.
 pub const DIRECT: &str = "isthmus.dev/direct";
-/// The label of the EndpointSlices that the controller adds to the Services of users.
-pub const FAILOVER_ENDPOINTS: &str = "isthmus.dev/failover-endpoints";
 /// The end of a [`readable_name`].
 pub const READABLE_SUFFIX: &str = "-clusterset";
 /// Prefix of isthmus' own annotations.

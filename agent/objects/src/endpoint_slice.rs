@@ -100,3 +100,6 @@ pub const SLICE_MANAGED_BY: &str = "endpointslice.kubernetes.io/managed-by";
 
 /// The label with the Service that an EndpointSlice belongs to (discovery/v1).
 pub const SERVICE_NAME: &str = "kubernetes.io/service-name";
+
+/// The label of the EndpointSlices through which the Services of users fail over.
+pub const FAILOVER_ENDPOINTS: &str = "isthmus.dev/failover-endpoints";

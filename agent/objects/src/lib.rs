@@ -92,7 +92,9 @@ mod traffic_override;
 pub use agent_policy::ClusterDomain;
 pub use cni_policy::{CNI_POLICY_KINDS, CniPolicies};
 pub use document::{DEFAULT_NAMESPACE, Document, Finding, Verdict};
-pub use endpoint_slice::{SERVICE_NAME, SERVICE_NAME_LABEL, SLICE_MANAGED_BY, Slices};
+pub use endpoint_slice::{
+    FAILOVER_ENDPOINTS, SERVICE_NAME, SERVICE_NAME_LABEL, SLICE_MANAGED_BY, Slices,
+};
 pub use fail_closed::{fail_closed, fails_closed, is_security_policy};
 pub use failover_policy::{FailoverPolicyResource, GLOBAL_NAMESPACE, LIMIT_FIELDS, NO_REGION};
 pub use field_path::{FieldPath, Step};

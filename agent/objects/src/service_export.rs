@@ -22,6 +22,21 @@ pub struct ServiceExport {
     pub exported_annotations: BTreeMap<String, String>,
 }
 
+impl ServiceExport {
+    /// `Manual`: keeps the cluster out of automatic failover. If all exports have it, one cluster
+    /// receives all traffic, until `isthmus promote` selects another. Default: `Automatic`.
+    pub const FAILOVER: &str = "isthmus.dev/failover";
+    /// What terminates mTLS from other clusters: `Gateway` or `EndToEnd`. Default: the sidecar of
+    /// each endpoint that has one, else the gateway.
+    pub const MTLS: &str = "isthmus.dev/mtls";
+
+    /// Whether an annotation selects this mode, also if the export is invalid for another reason.
+    pub fn has_mode(&self, annotation: &str, mode: &str) -> bool {
+        let value = self.annotations.get(annotation);
+        value.is_some_and(|it| it.trim().eq_ignore_ascii_case(mode))
+    }
+}
+
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Manifest {

@@ -21,9 +21,8 @@ use serde::{Deserialize, Serialize};
 use super::{invalid_field, shorten};
 use crate::local::{EndpointCheck, InvalidExport};
 
-/// What terminates mTLS from other clusters: `Gateway` or `EndToEnd`. Default: the sidecar of each
-/// endpoint that has one, else the gateway.
-const MTLS: &str = "isthmus.dev/mtls";
+const MTLS: &str = ServiceExport::MTLS;
+const FAILOVER: &str = ServiceExport::FAILOVER;
 /// The clusters that import the service, separated by commas, or `*` for all. Default: all. On the
 /// Service, it limits each export of that Service.
 pub(crate) const SCOPE: &str = "isthmus.dev/scope";
@@ -39,9 +38,6 @@ const ENDPOINT_LABELS: &str = "isthmus.dev/endpoint-labels";
 /// The load that one ready endpoint can take, such as `100rps`. Above 85 % of it, traffic spills
 /// over to other clusters.
 pub(crate) const CAPACITY: &str = "isthmus.dev/capacity";
-/// `Manual`: keeps the cluster out of automatic failover. If all exports have it, one cluster
-/// receives all traffic, until `isthmus promote` selects another. Default: `Automatic`.
-const FAILOVER: &str = "isthmus.dev/failover";
 /// With `Manual`, the exporter with the highest term is active. `isthmus promote` sets it.
 const TERM: &str = "isthmus.dev/term";
 /// A path such as `/healthz`, or `8080/healthz` with a port of the Service. Endpoints that respond

@@ -6,9 +6,7 @@ use federation_model::{ClusterId, FederationView, ServiceId};
 use serde::{Deserialize, Serialize};
 
 use super::{Effect, ExportByLabel, ExportDecision, LabelInventory, Obstacle, Sign, has_selector};
-
-/// The annotation of a ServiceExport that can select one active cluster.
-const FAILOVER: &str = "isthmus.dev/failover";
+use crate::ServiceExport;
 
 /// The failovers that are in progress.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,8 +104,7 @@ fn result(inventory: &LabelInventory, id: &ServiceId, mut effect: Effect) -> Eff
     }
     effect.export = Ok(());
 
-    let mode = known.export.annotations.get(FAILOVER);
-    let is_manual = mode.is_some_and(|it| it.trim().eq_ignore_ascii_case("manual"));
+    let is_manual = known.export.has_mode(ServiceExport::FAILOVER, "Manual");
     let spec = inventory.service(id).and_then(|it| it.spec.as_ref());
     if is_manual && spec.is_some_and(has_selector) {
         effect.failover = effect.failover.and(Err(Obstacle::ManualFailover));

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use agent_exports::derive::{ClusterFacts, derive_local_view};
 use agent_imports::policy::effective_policies;
+use agent_objects::ServiceExport;
 use agent_objects::service_labels::preview::Failovers;
 use agent_objects::service_labels::{ExportDecision, LabelInventory, metrics_ports};
 use agent_objects::source_state::SourceState;
@@ -17,7 +18,7 @@ use serde::Serialize;
 
 use super::cluster_state::ClusterState;
 
-const MTLS: &str = "isthmus.dev/mtls";
+const MTLS: &str = ServiceExport::MTLS;
 /// Maximum number of clients that one loss names.
 const MAX_CLIENTS: usize = 10;
 
@@ -146,8 +147,7 @@ fn enforced_policies(before: &Before<'_>) -> Vec<Loss> {
 
 fn asks_for_end_to_end(state: &ClusterState, id: &ServiceId) -> bool {
     let export = state.objects.exports.get(id);
-    let mode = export.and_then(|it| it.annotations.get(MTLS));
-    mode.is_some_and(|it| it.trim().eq_ignore_ascii_case("EndToEnd"))
+    export.is_some_and(|it| it.has_mode(MTLS, "EndToEnd"))
 }
 
 fn shared_policies(state: &ClusterState) -> ByNamespace<AuthorizationPolicy> {

@@ -2,18 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use agent_objects::SERVICE_NAME_LABEL;
 use agent_objects::service_labels::preview::Failovers;
+use agent_objects::{FAILOVER_ENDPOINTS, SERVICE_NAME_LABEL};
 use federation_health::diagnostics::LocalName;
 use federation_model::{ClusterId, ServiceId};
 use serde_json::Value;
 
 use crate::catalog::CatalogView;
 
-/// The label of the EndpointSlices through which Services fail over.
-const FAILOVER_ENDPOINTS: &str = "isthmus.dev/failover-endpoints";
-
-/// The Services that have such a slice.
+/// The Services that have an EndpointSlice for a failover.
 pub(super) fn failover_slices(objects: &[Value]) -> BTreeSet<ServiceId> {
     objects.iter().filter_map(service_of_slice).collect()
 }
