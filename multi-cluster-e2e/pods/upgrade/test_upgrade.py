@@ -3,15 +3,17 @@
 Each test continues with the state of the previous one. `releases/test_releases.py` has the earlier releases.
 """
 
+import json
 import re
 from functools import partial
 
 import pytest
 import yaml
 
+from labels import shop
 from support import kind, machine, resources
 from support.ambient import system
-from support.callers import LOCAL_AMBIENT, REMOTE_AMBIENT
+from support.callers import LOCAL_AMBIENT, REMOTE_AMBIENT, Caller
 from support.cli import report
 from support.components import AGENT, helm, images, wait_rolled_out
 from support.lab import (
@@ -27,11 +29,13 @@ from support.lab import (
     host,
     kubectl,
     replace_pods,
+    run,
     wait_for,
     wait_ready,
 )
 from support.load import EACH_PROXY, load, set_up, wait_for_all
 from support.resources import resource
+from workload import HTTP
 
 OLD_IMAGE, NEW_IMAGE = "isthmus:kind", "isthmus:next"
 # For the rollouts of all components in both clusters, one after another.
@@ -67,6 +71,24 @@ def has_new_version() -> bool:
     annotation = r"{.items[0].metadata.annotations.isthmus\.dev/sidecar-version}"
     old_version = kubectl("-n", MESHED, "get", "pods", "-l", "app=client", f"--output=jsonpath={annotation}")
     return bool(old_version != yaml.safe_load((DEPLOY / "chart/Chart.yaml").read_text())["version"])
+
+
+def test_upgrade_stops_before_it_ends_a_failover() -> None:
+    """The previous release lets a Service with the port of a database inherit the labels. Only west has its pod."""
+    pods, database = shop.manifests("db", "west")
+    database["spec"]["ports"] = [{"port": 5432, "targetPort": HTTP}]
+    namespace, *files, _ = resources.client(Caller("west", shop.SHOP))
+
+    with applied(namespace, *files, pods, database), applied(namespace, database, cluster="east"):
+        shop.label(*shop.LABELS)
+        wait_for(lambda: shop.failover_slices().get("db", 0) > 0, True, 120)
+        stopped = run("isthmus", "upgrade", "--set=image.tag=next", "--output=json", check=False)
+
+    losses = json.loads(stopped.stdout)["losses"]
+    in_use = {(loss["context"], loss["description"].partition(",")[0]) for loss in losses if loss["ends_failover"]}
+    assert in_use == {("kind-east", "it no longer fails over"), ("kind-west", "the clients of other clusters lose its export")}
+    assert {loss["service"] for loss in losses} == {f"{shop.SHOP}/db"}
+    assert stopped.returncode == 1 and images() == {OLD_IMAGE}
 
 
 def test_upgrade_fails_no_request() -> None:

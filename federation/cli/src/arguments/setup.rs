@@ -178,8 +178,8 @@ pub struct UpgradeArgs {
     /// The chart. Releases keep the values that are not given.
     #[command(flatten)]
     pub chart: ChartArgs,
-    /// Continue although this release rejects mesh resources that are in use, or applies only a
-    /// part of them.
+    /// Continue although this release ends a failover in progress, rejects mesh resources that are
+    /// in use, or applies only a part of them.
     #[arg(long)]
     pub force: bool,
 }
