@@ -157,7 +157,7 @@ $(POD_PARTS): optimized
 
 # Telemetry changes all filter chains, so the tests of routes and policies run with it too.
 with-telemetry: envoy
-	ISTHMUS_TELEMETRY=1 $(NEXTEST) --profile $@ --filterset 'binary_id(agent-agent::it) & test(/(access|ingress|routing)::/)'
+	ISTHMUS_TELEMETRY=1 $(NEXTEST) --profile $@ --filterset 'binary_id(agent-agent::it) & test(/(access|ingress|promotion|routing)::/)'
 
 fixtures: ## Record the wire formats of this commit in federation/api/fixtures, after it was released
 	rm -rf $(TARGET)/fixtures

@@ -51,7 +51,7 @@ pub(crate) use local_paths::saved_local_paths;
 pub(crate) use local_view::LocalViewCache;
 pub(crate) use mesh::MeshPlanner;
 pub(crate) use outputs::Outputs;
-pub(crate) use pod_access::PodAccessTracker;
+pub(crate) use pod_access::{PodAccessTracker, is_isolated};
 pub(crate) use publisher::{Publisher, own_gateways};
 
 /// The inputs of the plan, its steps, and the receivers of its results.

@@ -3,16 +3,18 @@
 //!
 //! Envoy authorizes a connection only once, and can close only all connections of a filter chain.
 //! So each Envoy reports the clients of its open connections with its statistics, and the agent
-//! replaces a chain only if one of them is now denied. `servers` does the same for their servers.
+//! replaces a chain only if one of them is now denied. `promotions` and `revocations` do the same
+//! for the servers to which the Envoy has connected.
 
 pub(crate) mod calls;
 pub(crate) mod chains;
 mod generations;
+mod promotions;
 pub(crate) mod report;
+mod revocations;
 mod revoked_servers;
-mod servers;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
@@ -20,10 +22,11 @@ use agent_ir::Ir;
 use tokio::sync::watch;
 
 use self::generations::{ALL_CHAINS, Generations};
+use self::promotions::{Observation, PromotionMonitor};
 use self::report::{OpenConnection, Report};
-use self::servers::{Observation, ServerMonitor};
+use self::revocations::RevocationMonitor;
 use crate::node::NodeInfo;
-use crate::resource::Version;
+use crate::resource::{Resources, Version};
 use crate::status::ConnectionStatus;
 
 /// Number of reports that are checked after a change. A connection that began just before it
@@ -55,7 +58,9 @@ impl OpenConnections {
             rules: None,
             has_changed: false,
             remaining_reports: 0,
-            servers: ServerMonitor::default(),
+            ir: None,
+            promotions: PromotionMonitor::default(),
+            revocations: RevocationMonitor::default(),
             applied_sequence: 0,
             is_applied: false,
         }
@@ -70,13 +75,15 @@ impl OpenConnections {
 #[derive(Debug)]
 pub(crate) struct ConnectionMonitor {
     reports: watch::Receiver<Report>,
-    pub(crate) generations: Generations,
+    generations: Generations,
     /// The version of the rules.
     rules: Option<Version>,
     /// Whether they changed since all connections were last closed.
     has_changed: bool,
     remaining_reports: u8,
-    servers: ServerMonitor,
+    ir: Option<Arc<Ir>>,
+    promotions: PromotionMonitor,
+    revocations: RevocationMonitor,
     /// The last configuration that Envoy has accepted completely.
     applied_sequence: u64,
     /// Whether it includes the last promotion, revocation and closing.
@@ -110,9 +117,20 @@ impl ConnectionMonitor {
         };
 
         let before = self.generations.clone();
-        let outdated_services = self.servers.check(seen, &mut self.generations);
+        let mut outdated_services = BTreeSet::new();
+        let mut has_new_version = false;
+        if let Some(ir) = &self.ir {
+            if self.is_applied {
+                let revoked = self.revocations.check(ir, node, &report);
+                self.generations.advance_each(revoked.chains);
+                has_new_version = revoked.has_new_version;
+            }
+            outdated_services = self.promotions.check(ir, seen, &mut self.generations);
+        }
+
         let has_closed = self.generations != before;
-        self.is_applied &= !has_closed;
+        let has_changed = has_closed || has_new_version;
+        self.is_applied &= !has_changed;
 
         // Only the resources of the Envoy say which clients are denied.
         let checks_clients = self.remaining_reports > 0;
@@ -121,16 +139,16 @@ impl ConnectionMonitor {
 
         let status = ConnectionStatus {
             checked_at: now,
-            checked_sequence: self.applied_sequence,
+            checked_sequence: (!report.hides_calls).then_some(self.applied_sequence),
             outdated_services,
             is_closing: !self.is_applied
                 || report.is_draining
                 || may_find_clients
-                || self.servers.awaits_report(),
+                || self.revocations.awaits_report(),
         };
         CheckedReport {
             status,
-            needs_update: has_closed || checks_clients,
+            needs_update: has_changed || checks_clients,
         }
     }
 
@@ -144,10 +162,33 @@ impl ConnectionMonitor {
             now,
         };
 
-        if self.servers.follow(ir, seen, &mut self.generations) {
+        let before = self.ir.replace(Arc::clone(ir));
+        if let Some(before) = &before
+            && self
+                .promotions
+                .follow(before, ir, seen, &mut self.generations)
+        {
             self.is_applied = false;
-            self.servers.check(seen, &mut self.generations);
+            self.promotions.check(ir, seen, &mut self.generations);
         }
+        if self.revocations.follow(before, ir) {
+            self.is_applied = false;
+        }
+    }
+
+    /// Changes the chains whose connections must end, and stores what the next agent needs in the
+    /// versions of the listeners.
+    pub(crate) fn apply(&self, listeners: &mut Resources) {
+        self.generations.apply(listeners);
+        self.revocations.apply(listeners);
+    }
+
+    /// Reads the versions of the listeners that Envoy already has. Returns whether [`Self::apply`]
+    /// now has another result.
+    pub(crate) fn restore(&mut self, versions: &[&str]) -> bool {
+        let has_generations = self.generations.restore(versions);
+        let has_revocations = self.revocations.restore(versions);
+        has_generations || has_revocations
     }
 
     /// Records that Envoy has accepted all its resources.

@@ -33,7 +33,7 @@ use crate::upstream;
 use crate::upstream::external::SharedEndpoints;
 use crate::upstream::{Upstream, endpoint};
 
-pub(crate) use self::chains::port_chains;
+pub(crate) use self::chains::{pod_chains, port_chains};
 pub(crate) use self::pod_destinations::PodDestinations;
 
 type ScopeInput = (

@@ -58,7 +58,7 @@ pub struct NodeStatus {
 pub struct ConnectionStatus {
     /// The start of the stream, until the first report.
     pub(crate) checked_at: Instant,
-    pub(crate) checked_sequence: u64,
+    pub(crate) checked_sequence: Option<u64>,
     pub(crate) outdated_services: BTreeSet<ServiceId>,
     pub(crate) is_closing: bool,
 }
@@ -67,7 +67,7 @@ impl ConnectionStatus {
     pub(crate) fn new(connected_at: Instant) -> Self {
         Self {
             checked_at: connected_at,
-            checked_sequence: 0,
+            checked_sequence: Some(0),
             outdated_services: BTreeSet::new(),
             is_closing: false,
         }
@@ -87,7 +87,7 @@ impl NodeStatus {
             None if self.version.as_deref() != Some(build_info::VERSION) => {}
             None => progress.checked_sequence = Some(self.applied_sequence),
             Some(status) if status.checked_at.elapsed() < REPORT_TIMEOUT => {
-                progress.checked_sequence = Some(status.checked_sequence);
+                progress.checked_sequence = status.checked_sequence;
                 progress.outdated_services = status.outdated_services.clone();
                 progress.is_closing = status.is_closing;
             }

@@ -41,6 +41,8 @@ use crate::outbound::external;
 use crate::resource::Resource;
 use crate::{inbound, security};
 
+/// Precedes the hash in the name of a filter chain with telemetry.
+const HASH_SEPARATOR: char = '#';
 /// Istio's names of the service for unknown destinations that are allowed, and for those that are
 /// blocked.
 pub(crate) const PASSTHROUGH: &str = "PassthroughCluster";
@@ -174,6 +176,11 @@ pub(crate) fn instrument(
     Resource::new(&listener)
 }
 
+/// The name that a filter chain has without telemetry, if [`instrument`] has changed it.
+pub(crate) fn original_name(chain: &str) -> Option<&str> {
+    chain.rsplit_once(HASH_SEPARATOR).map(|(name, _)| name)
+}
+
 /// The new name contains the hash of the proxy, so settings that do not affect a chain share it.
 fn instrument_chain(
     mut chain: FilterChain,
@@ -252,7 +259,8 @@ fn instrument_chain(
         ));
     });
 
-    chain.name = format!("{}#{:.8}", chain.name, Resource::new(&proxy.value).version);
+    let hash = Resource::new(&proxy.value).version;
+    chain.name = format!("{}{HASH_SEPARATOR}{hash:.8}", chain.name);
     if mode == Mode::Server && !is_forwarded {
         chain.filters.insert(0, filters::describe_connection());
     }

@@ -21,7 +21,7 @@ use federation_model::AppProtocol;
 use self::cluster::Path;
 use super::{ingress, telemetry};
 use crate::common::tls;
-use crate::open_connections::calls::ACTIVE_SEPARATOR;
+use crate::open_connections::calls::stat_name;
 use crate::resource::{Resource, ResourceSet};
 
 /// The kind of Envoy that uses a cluster.
@@ -157,13 +157,10 @@ fn of_backend(name: String, backend: &Backend, proxy: ClientKind) -> Cluster {
 
     // Envoy ends this name at the first dot.
     cluster.alt_stat_name = match id.domain {
-        Domain::Clusterset => id.port.to_string(),
-        Domain::Cluster => format!("local/{}", id.port),
+        Domain::Clusterset => stat_name(&id.port, port.active.as_ref()),
+        Domain::Cluster => format!("local/{}", stat_name(&id.port, port.active.as_ref())),
         Domain::External => format!("external/{}:{}", id.host().replace('.', "_"), id.port.port),
     };
-    if let Some(active) = &port.active {
-        cluster.alt_stat_name += &format!("{ACTIVE_SEPARATOR}{}", active.cluster);
-    }
 
     if proxy != ClientKind::WithoutMesh {
         cluster.metadata = Some(telemetry::service_metadata(&id.host()));

@@ -34,6 +34,10 @@ pub(crate) struct Enforced<R> {
     pub(crate) confirmation: Confirmation<R>,
     /// The clusters that have confirmed the change, without evidence about their connections.
     pub(crate) unverified: BTreeSet<ClusterId>,
+    /// The cluster of the old primary, if its clients without a proxy passed no gateway before the
+    /// service failed over manually.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) once_direct: Option<ClusterId>,
     /// Why connections can still be open in the clusters that have confirmed it.
     pub(crate) obstacles: Vec<ClusterObstacle>,
 }
@@ -61,6 +65,7 @@ impl<R: Report> Enforced<R> {
         Self {
             confirmation,
             unverified: BTreeSet::new(),
+            once_direct: None,
             obstacles: Vec::new(),
         }
     }
@@ -84,6 +89,9 @@ impl<R: Report> Enforced<R> {
             let cluster = &agent.page.cluster;
             if !verdicts.contains(&Verdict::Unverified) {
                 report.unverified.remove(cluster);
+            }
+            if verdicts.contains(&Verdict::OnceDirect) {
+                report.once_direct = Some(cluster.clone());
             }
 
             for verdict in verdicts {
@@ -114,7 +122,12 @@ impl<R: Report> Report for Enforced<R> {
         if !self.unverified.is_empty() {
             let names = Vec::from_iter(self.unverified.iter().map(ClusterId::as_str)).join(", ");
             text += &format!(
-                "Open connections were not checked in: {names}. That needs their agents in --home or --agents, a finished upgrade, and the statistics of their Envoys.\n"
+                "Open connections were not checked in: {names}. That needs their agents in --home or --agents, a finished upgrade with restarted sidecars, and the statistics of their Envoys.\n"
+            );
+        }
+        if let Some(cluster) = &self.once_direct {
+            text += &format!(
+                "Connections from before the annotation isthmus.dev/failover were not checked in: {cluster}. A NetworkPolicy made them bypass the gateways. Restart the pods of the old primary if they are older than the annotation.\n"
             );
         }
         text

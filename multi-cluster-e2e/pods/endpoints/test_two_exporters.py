@@ -123,6 +123,16 @@ def test_failed_pods_move_requests_to_the_other_cluster() -> None:
         wait_served(CLIENTS, name, "west", "east")
 
 
+def promote_and_expect_closed_connections(name: str, cluster: str) -> None:
+    with ExitStack() as stack:
+        connections = [stack.enter_context(caller.during("hold", name)) for caller in POD_CALLERS]
+        promoted = json.loads(run("isthmus", "promote", f"{PLAIN}/primary", cluster, "-o", "json").stdout)
+
+        assert promoted["unconfirmed"] == promoted["unverified"] == []
+        assert [one.result(timeout=60) for one in connections] == ["closed"] * len(connections)
+    wait_served(POD_CALLERS, name, cluster)
+
+
 def test_promotion_moves_each_kind_of_client() -> None:
     name = host("primary", PLAIN, "clusterset")
     with applied(*exporter("primary", "west")):
@@ -130,15 +140,12 @@ def test_promotion_moves_each_kind_of_client() -> None:
 
         with applied(*exporter("primary", "east"), cluster="east"):
             wait_ready(PLAIN, "east-primary", "east")
-            for cluster in ("east", "west"):
-                annotate_manual("primary", cluster)
-                wait_served(POD_CALLERS, name, "west")
+            with ExitStack() as stack:
+                older = [stack.enter_context(caller.during("hold", name)) for caller in CLIENTS]
+                for cluster in ("east", "west"):
+                    annotate_manual("primary", cluster)
+                    wait_served(POD_CALLERS, name, "west")
 
-            for cluster in ("east", "west"):
-                with ExitStack() as stack:
-                    connections = [stack.enter_context(caller.during("hold", name)) for caller in POD_CALLERS]
-                    promoted = json.loads(run("isthmus", "promote", f"{PLAIN}/primary", cluster, "-o", "json").stdout)
-
-                    assert promoted["unconfirmed"] == promoted["unverified"] == []
-                    assert [one.result(timeout=60) for one in connections] == ["closed"] * len(connections)
-                wait_served(POD_CALLERS, name, cluster)
+                promote_and_expect_closed_connections(name, "east")
+                assert [one.result(timeout=60) for one in older] == ["closed"] * len(older)
+            promote_and_expect_closed_connections(name, "west")

@@ -9,8 +9,23 @@ import pytest
 
 from support.callers import LOCAL, LOCAL_PLAIN, REMOTE
 from support.components import without_agents
-from support.lab import MESHED, PLAIN, SYSTEM, Json, applied, apply, host, kubectl, pod_field, replace_pods, run, wait_for
-from support.resources import INGRESS, container, policy, resource
+from support.lab import (
+    MESHED,
+    PLAIN,
+    SYSTEM,
+    Json,
+    address,
+    applied,
+    apply,
+    host,
+    kubectl,
+    pod_field,
+    replace_pods,
+    run,
+    wait_for,
+    wait_ready,
+)
+from support.resources import INGRESS, container, deployment, policy, resource
 from workload import GREETING, HTTP
 
 pytestmark = pytest.mark.usefixtures("sidecar_pods")
@@ -125,6 +140,18 @@ def test_change_closes_connections_only_if_it_denies_one() -> None:
         with revoked(f"spiffe://west.lab/ns/{MESHED}/sa/default"):
             assert held.result(60) == "closed"
     wait_for(lambda: LOCAL.call("status", SERVER), 200)
+
+
+def test_sidecar_leaves_the_address_of_a_revoked_pod() -> None:
+    stolen = deployment("stolen", MESHED, container())
+    stolen["spec"]["template"]["spec"]["serviceAccountName"] = "stolen"
+
+    with applied(resource("ServiceAccount", "stolen"), stolen):
+        wait_ready(MESHED, "stolen")
+        pod = address(MESHED, "stolen")
+        wait_for(lambda: LOCAL.call("status", pod), 200)
+        with LOCAL.during("hold", pod) as held, revoked(f"spiffe://west.lab/ns/{MESHED}/sa/stolen"):
+            assert held.result(60) == "closed"
 
 
 def test_ingress_gateway_closes_connections_that_a_new_policy_denies() -> None:

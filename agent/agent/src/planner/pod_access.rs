@@ -217,6 +217,12 @@ fn mark_guarded_services(
     }
 }
 
+/// Whether a NetworkPolicy may select the pods of a local Service.
+pub(crate) fn is_isolated(objects: &LocalObjects, id: &ServiceId) -> bool {
+    let spec = objects.services.get(id).and_then(|it| it.spec.as_ref());
+    spec.is_some_and(|spec| has_network_policy(objects, id, spec.selector.as_ref()))
+}
+
 fn has_network_policy(
     objects: &LocalObjects,
     id: &ServiceId,

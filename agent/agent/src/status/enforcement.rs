@@ -1,11 +1,14 @@
 //! `/enforcement`: what `isthmus promote` and `isthmus trust revoke` wait for.
 
+use std::sync::Arc;
+
 use agent_ir::Clusterset;
 use federation_kit::build_info;
 use federation_model::view::{EnforcedBundle, Enforcement, ProxyProgress};
 use serde_json::{Value, json};
 
 use super::StatusPage;
+use crate::planner::is_isolated;
 
 impl StatusPage {
     /// The promotions and revocations in the present configuration, and the progress of the
@@ -15,6 +18,11 @@ impl StatusPage {
         let mut page = published
             .map(|it| configuration(&it.ir.clusterset, it.sequence))
             .unwrap_or_default();
+
+        let source = Arc::clone(&self.source.borrow());
+        let manual = page.active_clusters.keys();
+        let isolated = manual.filter(|id| is_isolated(&source.objects, id));
+        page.isolated_services = isolated.cloned().collect();
 
         page.proxies = self.xds.progress();
         for (name, gateway) in self.gateways.all() {

@@ -111,8 +111,17 @@ async fn settle(agent: &LocalApiServer) {
 
 #[tokio::test]
 async fn sidecar_closes_connections_from_before_the_annotation() {
-    let mut sidecar = Sidecar::start().await;
-    let db = Import::new("db", PORT, AppProtocol::Undeclared);
+    promote_after_annotation(Sidecar::start().await, AppProtocol::Undeclared).await;
+}
+
+/// Telemetry renames the filter chains. This Envoy also filters its statistics, as that of a pod.
+#[tokio::test]
+async fn sidecar_with_telemetry_closes_connections_from_before_the_annotation() {
+    promote_after_annotation(Sidecar::start_with(Some(&[])).await, AppProtocol::Tcp).await;
+}
+
+async fn promote_after_annotation(mut sidecar: Sidecar, app: AppProtocol) {
+    let db = Import::new("db", PORT, app);
     db.serve_from(&mut sidecar.gateways, "east", None).await;
     sidecar.publish(&[]).await;
     let mut older = connect(db.address, 'e').await;
@@ -254,13 +263,8 @@ async fn standalone_envoy_follows_a_promotion_that_it_has_missed() {
     assert_eq!(ask(&mut new).await, Some('w'));
 }
 
-#[tokio::test]
-async fn envoy_leaves_a_server_that_is_blocked_for_its_serial_number() {
-    let east = Ca::new("east");
-    let west = Ca::new("west");
-    let agent = LocalApiServer::start(&east).await;
-    let mut config = config([("east", &east), ("west", &west)]);
-
+/// Serves an import from a gateway of west. Returns what blocks that gateway by its serial number.
+async fn serve_from_gateway(db: &Import, west: &Ca, config: &mut Clusterset) -> Revoked {
     let gateway = infra::gateway_id(&trust_domain("west"));
     let identity = west.issuer().issue_identity(&gateway).unwrap();
     let key = PrivateKey::from_pem(&identity.to_pem().1).unwrap();
@@ -270,10 +274,9 @@ async fn envoy_leaves_a_server_that_is_blocked_for_its_serial_number() {
     let acceptor = TlsAcceptor::from(Arc::new(tls));
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
 
-    let db = Import::new("db", unused_port().get(), AppProtocol::Tcp);
     let id = port("demo/db", db.address.port());
     let endpoint = gateway_target(listener.local_addr().unwrap(), "west", &id);
-    db.set(&mut config, endpoint, None);
+    db.set(config, endpoint, None);
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             if let Ok(stream) = acceptor.accept(stream).await {
@@ -281,15 +284,65 @@ async fn envoy_leaves_a_server_that_is_blocked_for_its_serial_number() {
             }
         }
     });
+
+    let holder = Holder::from_serial(&serial_of(&identity.chain()[0]).unwrap()).unwrap();
+    Revoked::Certificate(holder.all_servers())
+}
+
+fn revoke_in_west(config: &mut Clusterset, what: Revoked) {
+    let bundles = &mut Arc::make_mut(&mut config.trust).bundles;
+    let bundle = bundles.get_mut(&trust_domain("west")).unwrap();
+    bundle.revoked.insert(what);
+}
+
+#[tokio::test]
+async fn envoy_leaves_a_server_that_is_blocked_for_its_serial_number() {
+    let east = Ca::new("east");
+    let west = Ca::new("west");
+    let agent = LocalApiServer::start(&east).await;
+    let mut config = config([("east", &east), ("west", &west)]);
+    let db = Import::new("db", unused_port().get(), AppProtocol::Tcp);
+    let block = serve_from_gateway(&db, &west, &mut config).await;
     agent.config.set(config.clone());
     let _envoy = start_standalone(&agent).await;
     let mut open = connect(db.address, 'w').await;
 
-    let holder = Holder::from_serial(&serial_of(&identity.chain()[0]).unwrap()).unwrap();
-    let bundles = &mut Arc::make_mut(&mut config.trust).bundles;
-    let revoked = &mut bundles.get_mut(&trust_domain("west")).unwrap().revoked;
-    revoked.insert(Revoked::Certificate(holder.all_servers()));
+    revoke_in_west(&mut config, block);
     agent.config.set(config);
+    settle(&agent).await;
+    assert_eq!(ask(&mut open).await, None);
+}
+
+#[tokio::test]
+async fn envoy_follows_a_revocation_that_it_has_missed() {
+    let east = Ca::new("east");
+    let west = Ca::new("west");
+    let agent = LocalApiServer::start(&east).await;
+    let mut config = config([("east", &east), ("west", &west)]);
+    let db = Import::new("db", unused_port().get(), AppProtocol::Tcp);
+    let block = serve_from_gateway(&db, &west, &mut config).await;
+    agent.config.set(config.clone());
+    let envoy = start_standalone(&agent).await;
+    let mut open = connect(db.address, 'w').await;
+
+    // The next agent closes nothing for a revocation that the Envoy has seen.
+    let other = Revoked::Identity(parse(&format!(
+        "spiffe://{}/ns/a/sa/b",
+        trust_domain("west")
+    )));
+    revoke_in_west(&mut config, other);
+    agent.config.set(config.clone());
+    settle(&agent).await;
+    let agent = agent.restart(&east).await;
+    let sequence = agent.config.set(config.clone());
+    within_deadline(agent.status.wait_applied(&envoy.node, sequence)).await;
+    settle(&agent).await;
+    assert_eq!(ask(&mut open).await, Some('w'));
+
+    let agent = agent.restart(&east).await;
+    revoke_in_west(&mut config, block);
+    let sequence = agent.config.set(config);
+    within_deadline(agent.status.wait_applied(&envoy.node, sequence)).await;
     settle(&agent).await;
     assert_eq!(ask(&mut open).await, None);
 }

@@ -38,8 +38,7 @@ local function is_read(data, at, stop)
   local is_standard = name:find("^istio%.")
   -- These gauges show the connections that a promotion or a revocation must close.
   local is_open = name:find("^cluster%..*%.upstream_rq_active$") or name:find("^listener_manager%.total_.*_draining$")
-  -- The name of an import can end with its active cluster.
-  local is_import = name:find("^cluster%.[^./]+/[^./]+_%d+@?[^./]*%..*upstream_")
+  local is_import = name:find("^cluster%.[^./]+/[^./]+_%d+%..*upstream_")
   if not (is_standard or is_open or is_import) then return false end
   -- The first field of a gauge (2), a counter (3) or a summary (4) is zero if nothing has happened.
   from, after = find(data, at, stop, 4, 4)

@@ -9,7 +9,7 @@ use federation_model::ClusterId;
 use federation_model::traffic::{ImportKey, TrafficStats};
 
 use super::values::{latencies, to_u32, to_u64};
-use crate::open_connections::calls::ACTIVE_SEPARATOR;
+use crate::open_connections::calls::parse_stat_name;
 
 /// Whether the cluster imports the service, and the target exists. Any pod can send statistics, and
 /// invented names would displace others.
@@ -160,19 +160,11 @@ fn part(connections: &TrafficStats, requests: u64, all: u64) -> TrafficStats {
     }
 }
 
-/// Splits `cluster.<namespace>/<name>_<port>[@<active>].<statistic>`. Envoy replaces the colon
-/// before the port.
+/// Splits `cluster.<name of an import>.<statistic>`.
 pub(super) fn parse_name(name: &str) -> Option<(ServicePortId, &str)> {
     let (cluster, stat) = name.strip_prefix("cluster.")?.split_once('.')?;
-    let cluster = cluster.split(ACTIVE_SEPARATOR).next()?;
-    let (service, port) = cluster.rsplit_once('_')?;
-    Some((
-        ServicePortId {
-            service: service.parse().ok()?,
-            port: port.parse().ok()?,
-        },
-        stat,
-    ))
+    let (port, _) = parse_stat_name(cluster)?;
+    Some((port, stat))
 }
 
 fn record(stats: &mut ServiceStats, stat: &str, metric: &Metric) {

@@ -4,14 +4,18 @@
 //! statistics contains the active cluster, so a promotion separates the old connections from the
 //! new ones. No filter chain needs a change for that.
 
+use std::net::SocketAddr;
+
 use agent_data_plane::ServicePortId;
 use agent_envoy_api::io::prometheus::client::MetricFamily;
 use agent_ir::{Backend, PortEndpoints, Proxy, Role};
 use agent_policy::Domain;
-use federation_model::ClusterId;
+use federation_model::{ActiveCluster, ClusterId};
 
 /// Precedes the active cluster in the name of the statistics.
-pub(crate) const ACTIVE_SEPARATOR: char = '@';
+const ACTIVE_SEPARATOR: char = '@';
+/// Precedes the names of local services and pods.
+const LOCAL: &str = "local/";
 /// The gauge of open requests, which also counts the connections of TCP proxies.
 const OPEN_CALLS: &str = ".upstream_rq_active";
 
@@ -30,30 +34,57 @@ pub(super) struct OpenCalls {
     pub(super) active: Option<ClusterId>,
 }
 
-impl OpenCalls {
-    /// Reads `cluster.[local/]NAMESPACE/NAME_PORT[@ACTIVE].upstream_rq_active`, unless it is zero.
-    pub(super) fn read(family: &MetricFamily) -> Option<Self> {
-        if !is_positive(family) {
-            return None;
-        }
+/// The name of the statistics of a port: `NAMESPACE/NAME[@ACTIVE]:PORT`. The port comes last,
+/// because a sidecar of release 0.5 sends the agent no other names.
+pub(crate) fn stat_name(id: &ServicePortId, active: Option<&ActiveCluster>) -> String {
+    let ServicePortId { service, port } = id;
+    match active {
+        Some(active) => format!("{service}{ACTIVE_SEPARATOR}{}:{port}", active.cluster),
+        None => id.to_string(),
+    }
+}
 
-        let name = str::from_utf8(family.name.as_deref()?).ok()?;
-        let name = name.strip_prefix("cluster.")?.strip_suffix(OPEN_CALLS)?;
-        let (name, active) = match name.split_once(ACTIVE_SEPARATOR) {
-            Some((name, active)) => (name, Some(active.parse().ok()?)),
-            None => (name, None),
-        };
+/// Reads a [`stat_name`], in which Envoy has replaced the colon by an underscore. Returns the port
+/// and the active cluster.
+pub(crate) fn parse_stat_name(name: &str) -> Option<(ServicePortId, Option<ClusterId>)> {
+    let (service, port) = name.rsplit_once('_')?;
+    let (service, active) = match service.split_once(ACTIVE_SEPARATOR) {
+        Some((service, active)) => (service, Some(active.parse().ok()?)),
+        None => (service, None),
+    };
+
+    let port = ServicePortId {
+        service: service.parse().ok()?,
+        port: port.parse().ok()?,
+    };
+    Some((port, active))
+}
+
+/// The name of the statistics of a cluster, if this is its gauge of open calls and is not zero.
+pub(super) fn busy_cluster(family: &MetricFamily) -> Option<&str> {
+    if !is_positive(family) {
+        return None;
+    }
+
+    let name = str::from_utf8(family.name.as_deref()?).ok()?;
+    name.strip_prefix("cluster.")?.strip_suffix(OPEN_CALLS)
+}
+
+/// Reads `local/ADDRESS_PORT`, the name of the statistics of a pod that has no Service address.
+pub(super) fn parse_pod(name: &str) -> Option<SocketAddr> {
+    name.strip_prefix(LOCAL)?.replace('_', ":").parse().ok()
+}
+
+impl OpenCalls {
+    /// Reads the name of a [`busy_cluster`].
+    pub(super) fn parse(name: &str) -> Option<Self> {
         // A namespace can have the name `local` too.
-        let (domain, name) = match name.strip_prefix("local/") {
+        let (domain, name) = match name.strip_prefix(LOCAL) {
             Some(rest) if rest.contains('/') => (Domain::Cluster, rest),
             _ => (Domain::Clusterset, name),
         };
 
-        let (service, port) = name.rsplit_once('_')?;
-        let port = ServicePortId {
-            service: service.parse().ok()?,
-            port: port.parse().ok()?,
-        };
+        let (port, active) = parse_stat_name(name)?;
         Some(Self {
             to: CalledPort { domain, port },
             active,
@@ -86,5 +117,23 @@ impl CalledPort {
             proxy.view().backend(&id)
         };
         Some(&backend?.port)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_of_statistics_tell_pods_from_services() {
+        for (name, pod) in [
+            ("local/10.0.0.1_80", Some("10.0.0.1:80")),
+            ("local/[fd00__1]_80", Some("[fd00::1]:80")),
+            ("local/db_80", None),
+            ("local/shop/db@east_80", None),
+        ] {
+            assert_eq!(parse_pod(name), pod.map(|it| it.parse().unwrap()));
+            assert_eq!(OpenCalls::parse(name).is_none(), pod.is_some(), "{name}");
+        }
     }
 }

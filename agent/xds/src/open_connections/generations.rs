@@ -8,6 +8,7 @@ use prost::Message;
 
 use crate::common::filter_state;
 use crate::resource::{Resource, Resources};
+use crate::telemetry;
 
 /// The filter state with the generation of a connection. The first generation has none.
 pub(super) const KEY: &str = "isthmus.generation";
@@ -17,15 +18,21 @@ pub(super) const ALL_CHAINS: &str = "*";
 const MAX_CHAINS: usize = 1_024;
 
 /// How often the connections of each filter chain of one Envoy were closed, by the name of the
-/// chain. An outbound chain without a name has that of its listener.
+/// chain. An outbound chain without a name has that of its listener. The name that a chain has
+/// without telemetry stands for all its versions with telemetry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Generations(BTreeMap<String, u32>);
+pub(super) struct Generations(BTreeMap<String, u32>);
 
 impl Generations {
+    /// The generation of a chain of an inbound listener.
     pub(super) fn get(&self, chain: &str) -> u32 {
-        let [own, all] =
-            [chain, ALL_CHAINS].map(|name| self.0.get(name).copied().unwrap_or_default());
-        own.wrapping_add(all)
+        self.own(chain).wrapping_add(self.own(ALL_CHAINS))
+    }
+
+    fn own(&self, chain: &str) -> u32 {
+        let names = [Some(chain), telemetry::original_name(chain)];
+        let counts = names.into_iter().filter_map(|name| self.0.get(name?));
+        counts.copied().fold(0, u32::wrapping_add)
     }
 
     /// Closes the connections of a chain.
@@ -47,7 +54,7 @@ impl Generations {
 
     /// Marks the chains. The versions of their listeners contain the generations, which the next
     /// agent gets back from Envoy.
-    pub(crate) fn apply(&self, listeners: &mut Resources) {
+    pub(super) fn apply(&self, listeners: &mut Resources) {
         if !self.0.is_empty() {
             let marked = listeners.iter().map(|(name, listener)| {
                 (
@@ -66,7 +73,8 @@ impl Generations {
         let mut suffix = String::new();
 
         for chain in &mut listener.filter_chains {
-            let name = if is_inbound || !chain.name.is_empty() {
+            let original = telemetry::original_name(&chain.name).unwrap_or(&chain.name);
+            let name = if is_inbound || !original.is_empty() {
                 &chain.name
             } else {
                 &listener.name
@@ -74,7 +82,7 @@ impl Generations {
             let generation = if is_inbound {
                 self.get(name)
             } else {
-                self.0.get(name).copied().unwrap_or_default()
+                self.own(name)
             };
 
             if generation > 0 {
@@ -97,7 +105,7 @@ impl Generations {
 
     /// Continues with the generations of listeners that Envoy already has. Returns whether there
     /// are any.
-    pub(crate) fn restore(&mut self, versions: &[&str]) -> bool {
+    pub(super) fn restore(&mut self, versions: &[&str]) -> bool {
         let entries = versions
             .iter()
             .flat_map(|version| version.split(' '))

@@ -1,10 +1,9 @@
-//! Closes the connections of one Envoy to an old primary and to revoked servers.
+//! Closes the connections of one Envoy to an old primary.
 //!
 //! Closing a filter chain that several services share also ends their streams. So that happens only
 //! in an Envoy that reports such a connection, and only if no narrower chain has ended it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use agent_data_plane::ServicePortId;
@@ -16,22 +15,18 @@ use super::calls::{CalledPort, OpenCalls};
 use super::chains::PortChains;
 use super::generations::Generations;
 use super::report::Report;
-use super::revoked_servers::RevokedServer;
 use crate::node::NodeInfo;
 
 /// How long requests to an old primary may continue before their filter chain is closed.
 const REQUEST_GRACE: Duration = Duration::from_secs(2);
 
-/// Checks the servers of one Envoy.
+/// Checks the open calls of one Envoy against the active clusters.
 #[derive(Debug, Default)]
-pub(super) struct ServerMonitor {
-    ir: Option<Arc<Ir>>,
+pub(super) struct PromotionMonitor {
     /// The ports that were promoted while the Envoy was connected.
     promoted: BTreeSet<ServicePortId>,
     /// What has been closed since the last promotion of each port.
     closings: BTreeMap<CalledPort, Closing>,
-    /// The revocations that wait for the next report.
-    revocations: Option<Revocations>,
 }
 
 /// Each group of [`PortChains`] is closed at most once for a promotion.
@@ -40,13 +35,6 @@ struct Closing {
     since: Instant,
     has_closed_earlier: bool,
     has_closed_others: bool,
-}
-
-#[derive(Debug)]
-struct Revocations {
-    /// The last IR that had the endpoints of these servers.
-    before: Arc<Ir>,
-    servers: Vec<RevokedServer>,
 }
 
 /// What the monitor knows about its Envoy.
@@ -59,36 +47,9 @@ pub(super) struct Observation<'a> {
     pub(super) now: Instant,
 }
 
-impl ServerMonitor {
-    /// Returns whether `ir` has a new promotion or revocation.
+impl PromotionMonitor {
+    /// Returns whether `ir` has a new promotion.
     pub(super) fn follow(
-        &mut self,
-        ir: &Arc<Ir>,
-        seen: Observation<'_>,
-        generations: &mut Generations,
-    ) -> bool {
-        let Some(before) = self.ir.replace(Arc::clone(ir)) else {
-            return false;
-        };
-
-        let has_promotion = self.follow_promotions(&before, ir, seen, generations);
-        if Arc::ptr_eq(before.trust(), ir.trust()) {
-            return has_promotion;
-        }
-
-        let servers = RevokedServer::between(before.trust(), ir.trust());
-        if servers.is_empty() {
-            return has_promotion;
-        }
-        let revocations = self.revocations.get_or_insert(Revocations {
-            before,
-            servers: Vec::new(),
-        });
-        revocations.servers.extend(servers);
-        true
-    }
-
-    fn follow_promotions(
         &mut self,
         before: &Ir,
         ir: &Ir,
@@ -138,25 +99,12 @@ impl ServerMonitor {
     /// Closes what the report shows. Returns the services with a connection to an old primary.
     pub(super) fn check(
         &mut self,
+        ir: &Ir,
         seen: Observation<'_>,
         generations: &mut Generations,
     ) -> BTreeSet<ServiceId> {
-        let Some(ir) = self.ir.clone() else {
-            return BTreeSet::new();
-        };
-        let proxy = seen.node.proxy(&ir);
-
+        let proxy = seen.node.proxy(ir);
         let mut closed = BTreeSet::new();
-        if seen.is_current
-            && let Some(revocations) = self.revocations.take()
-        {
-            for calls in &seen.report.calls {
-                if revocations.concern(seen.node, &calls.to) {
-                    closed.extend(PortChains::new(proxy, &calls.to).into_all());
-                }
-            }
-        }
-
         let mut outdated = BTreeSet::new();
         for calls in &seen.report.calls {
             if self.is_outdated(proxy, calls) {
@@ -167,10 +115,6 @@ impl ServerMonitor {
 
         generations.advance_each(closed);
         outdated
-    }
-
-    pub(super) fn awaits_report(&self) -> bool {
-        self.revocations.is_some()
     }
 
     fn is_outdated(&self, proxy: Proxy<'_>, calls: &OpenCalls) -> bool {
@@ -235,16 +179,5 @@ impl Closing {
             has_closed_earlier: false,
             has_closed_others: false,
         }
-    }
-}
-
-impl Revocations {
-    fn concern(&self, node: &NodeInfo, called: &CalledPort) -> bool {
-        let Some(port) = called.endpoints(node.proxy(&self.before)) else {
-            return false;
-        };
-
-        port.endpoints()
-            .any(|endpoint| self.servers.iter().any(|it| it.matches(&endpoint.via)))
     }
 }

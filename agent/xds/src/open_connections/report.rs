@@ -8,7 +8,7 @@ use agent_envoy_api::io::prometheus::client::MetricFamily;
 use agent_policy::{Call, Connection, Sent};
 use federation_model::SpiffeId;
 
-use super::calls::{OpenCalls, is_positive};
+use super::calls::{OpenCalls, busy_cluster, is_positive, parse_pod};
 use super::generations;
 
 /// The scope, the name and the tag of the counter.
@@ -44,6 +44,10 @@ pub(crate) struct Report {
     pub(super) is_truncated: bool,
     /// Those of its own clients that are open now.
     pub(super) calls: Vec<OpenCalls>,
+    /// The same for addresses of pods.
+    pub(super) called_pods: Vec<SocketAddr>,
+    /// Whether the Envoy removes these gauges from its reports, as a sidecar of release 0.5 does.
+    pub(super) hides_calls: bool,
     pub(super) is_draining: bool,
 }
 
@@ -59,13 +63,17 @@ impl Report {
             .clone()
             .filter(|(_, count)| *count > 0.0)
             .take(MAX_SERIES as usize);
+        let busy = Vec::from_iter(metrics.iter().filter_map(busy_cluster));
 
         Self {
             connections: open
                 .filter_map(|(tag, _)| OpenConnection::parse(&String::from_utf8_lossy(tag)))
                 .collect(),
             is_truncated: series.count() >= MAX_SERIES as usize,
-            calls: metrics.iter().filter_map(OpenCalls::read).collect(),
+            calls: busy.iter().copied().filter_map(OpenCalls::parse).collect(),
+            called_pods: busy.iter().copied().filter_map(parse_pod).collect(),
+            // The report itself is an open call to the agent.
+            hides_calls: busy.is_empty(),
             is_draining: metrics
                 .iter()
                 .any(|it| is_positive(it) && DRAINING.contains(&it.name())),

@@ -1,6 +1,7 @@
 //! The servers that an Envoy has accepted, and rejects after a change of the trust bundles.
 
 use agent_data_plane::{ExpectedPeer, Trust, Via};
+use federation_model::endpoint_list::stable_hash;
 use federation_model::revocation::Holder;
 use federation_model::{Bundle, Revoked, SpiffeId, TrustDomain};
 
@@ -17,6 +18,31 @@ enum Identity {
     Hashed(Holder),
     /// The serial number does not name it.
     Unknown,
+}
+
+/// Stands for all servers that the bundles reject by their identity. It is the same in all
+/// releases.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct RevocationsHash(pub(super) u64);
+
+impl RevocationsHash {
+    pub(super) const NONE: Self = Self(0);
+
+    pub(super) fn of(trust: &Trust) -> Self {
+        let mut sum = Self::NONE.0;
+        for bundle in trust.bundles.values() {
+            let identities = bundle
+                .revoked
+                .iter()
+                .filter(|it| matches!(it, Revoked::Identity(_)));
+            let blocked = Holder::blocked_by(bundle).map(|it| it.all_servers().to_string());
+
+            for name in identities.map(Revoked::to_string).chain(blocked) {
+                sum = sum.wrapping_add(stable_hash(&[&name]));
+            }
+        }
+        Self(sum)
+    }
 }
 
 impl RevokedServer {

@@ -1,7 +1,7 @@
 //! The filter chain for each destination of a sidecar.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use agent_data_plane::sidecars::OutboundTrafficPolicy;
@@ -185,10 +185,7 @@ pub(crate) fn port_chains(proxy: Proxy<'_>, called: &CalledPort) -> PortChains {
         return PortChains::default();
     };
 
-    let name = |timeouts| match select(app, entry.spans_clusters, timeouts, &mut Unknown::default())
-    {
-        ChainSelection::Declared(name) | ChainSelection::Detected(name) => name.into_owned(),
-    };
+    let name = |timeouts| chain_name(app, entry.spans_clusters, timeouts);
     let timeouts = timeouts::of_port(proxy.view(), &id);
     let earlier = TcpTimeouts {
         while_active: None,
@@ -202,6 +199,25 @@ pub(crate) fn port_chains(proxy: Proxy<'_>, called: &CalledPort) -> PortChains {
         chains.others.insert(HTTP.to_owned());
     }
     chains
+}
+
+/// The chains of a sidecar for the address of a pod.
+pub(crate) fn pod_chains(view: ClientView<'_>, pod: SocketAddr) -> BTreeSet<String> {
+    let of_headless_services = view
+        .backends()
+        .filter(|it| it.pod() == Some(pod.ip()) && it.id.port.port.get() == pod.port())
+        .map(|it| chain_name(AppProtocol::Undeclared, false, it.policy.tcp_timeouts));
+
+    of_headless_services
+        .chain([HTTP, TCP].map(str::to_owned))
+        .collect()
+}
+
+/// The chain that [`select`] names, apart from the one for detected HTTP.
+fn chain_name(app: AppProtocol, spans_clusters: bool, timeouts: TcpTimeouts) -> String {
+    match select(app, spans_clusters, timeouts, &mut Unknown::default()) {
+        ChainSelection::Declared(name) | ChainSelection::Detected(name) => name.into_owned(),
+    }
 }
 
 /// `None` if the default chain has the same effect. Connections for other hosts on the same port

@@ -83,7 +83,7 @@ impl Envoy {
             !self.state.has_late_chains && names.contains(&crate::inbound::late_detection::NAME);
         self.state.has_late_chains |= gets_late_chains;
 
-        self.connections.generations.restore(&held)
+        self.connections.restore(&held)
             | self.state.telemetry.history.restore(&held)
             | self.bundles.request(S::requested_secrets(request))
             | gets_late_chains
@@ -136,7 +136,6 @@ impl Envoy {
         self.connections
             .follow(ir, &self.state.node, Instant::now());
         self.connections
-            .generations
             .apply(snapshot.resources_mut(ResourceType::Listener));
 
         snapshot

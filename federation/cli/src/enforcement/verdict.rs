@@ -30,6 +30,9 @@ pub(super) enum Verdict {
     Closed,
     /// There is no evidence either way.
     Unverified,
+    /// The gateways and proxies have closed theirs. Nothing shows whether a connection from before
+    /// the manual failover still leads directly to the old primary.
+    OnceDirect,
     Open(Obstacle),
 }
 
@@ -44,7 +47,19 @@ pub(crate) enum Obstacle {
     DirectClients,
 }
 
-impl Change<'_> {
+impl<'a> Change<'a> {
+    /// The service whose old primary is in this cluster.
+    fn demoted_in(self, cluster: &ClusterId) -> Option<&'a ServiceId> {
+        match self {
+            Self::Promotion {
+                service,
+                claim,
+                previous,
+            } if cluster == previous && *cluster != claim.cluster => Some(service),
+            _ => None,
+        }
+    }
+
     pub(super) fn is_part_of(self, page: &Enforcement) -> bool {
         match self {
             // A cluster that does not import the service has nothing to apply.
@@ -87,20 +102,13 @@ impl Change<'_> {
             return Verdict::Open(Obstacle::OpenConnections(open));
         }
 
-        if let Self::Promotion {
-            service,
-            claim,
-            previous,
-        } = self
-            && cluster == previous
-            && *cluster != claim.cluster
-            && page.direct_services.contains(service)
-        {
-            return Verdict::Open(Obstacle::DirectClients);
-        }
-
-        if page.proxies.iter().any(|it| it.checked_sequence.is_none()) {
+        let demoted = self.demoted_in(cluster);
+        if demoted.is_some_and(|service| page.direct_services.contains(service)) {
+            Verdict::Open(Obstacle::DirectClients)
+        } else if page.proxies.iter().any(|it| it.checked_sequence.is_none()) {
             Verdict::Unverified
+        } else if demoted.is_some_and(|service| page.isolated_services.contains(service)) {
+            Verdict::OnceDirect
         } else {
             Verdict::Closed
         }
@@ -220,6 +228,15 @@ mod tests {
         assert_eq!(
             [&east, &claim.cluster].map(|cluster| change.judge(cluster, &direct, Some(0))),
             [Verdict::Open(Obstacle::DirectClients), Verdict::Closed]
+        );
+
+        let isolated = Enforcement {
+            isolated_services: [service.clone()].into(),
+            ..Enforcement::default()
+        };
+        assert_eq!(
+            [&east, &claim.cluster].map(|cluster| change.judge(cluster, &isolated, Some(0))),
+            [Verdict::OnceDirect, Verdict::Closed]
         );
     }
 }

@@ -19,6 +19,9 @@ pub struct Enforcement {
     pub active_clusters: BTreeMap<ServiceId, ActiveCluster>,
     /// Those of them whose clients without a proxy reach the local pods without a gateway.
     pub direct_services: BTreeSet<ServiceId>,
+    /// Those of them whose local pods a NetworkPolicy selects. Such clients reached these pods
+    /// without a gateway until the service began to fail over manually.
+    pub isolated_services: BTreeSet<ServiceId>,
     pub bundles: BTreeMap<TrustDomain, EnforcedBundle>,
     pub proxies: Vec<ProxyProgress>,
 }
@@ -37,8 +40,8 @@ pub struct ProxyProgress {
     pub name: String,
     /// The last [`Enforcement::sequence`] that it has accepted.
     pub applied_sequence: u64,
-    /// The last one against which its open connections were checked. `None` for an Envoy that sends
-    /// no statistics, and for a gateway or node proxy of another release.
+    /// The last one against which its open connections were checked. `None` for an Envoy that does
+    /// not report them, and for a gateway or node proxy of another release.
     pub checked_sequence: Option<u64>,
     /// The services with an open connection from it to a cluster that is no longer active.
     pub outdated_services: BTreeSet<ServiceId>,
