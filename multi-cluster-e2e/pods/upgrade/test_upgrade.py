@@ -93,7 +93,7 @@ def test_upgrade_stops_before_it_ends_a_failover() -> None:
 
 def test_upgrade_fails_no_request() -> None:
     with load(EACH_PROXY) as results:
-        upgraded = report("upgrade", "--set=image.tag=next", seconds=UPGRADE_SECONDS)
+        upgraded = report("upgrade", f"--set=image.tag=next,sidecars.captureImage={NEW_IMAGE}", seconds=UPGRADE_SECONDS)
         for cluster in ("east", "west"):
             wait_rolled_out(cluster)
 
