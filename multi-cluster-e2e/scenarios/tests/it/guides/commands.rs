@@ -17,13 +17,18 @@ use super::{code_blocks, root};
 /// Longest time for one command.
 const TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Shorter times and paths that every user can write to.
-const REPLACED: [(&str, &str); 5] = [
+/// Shorter times, paths that every user can write to, and the steps that have no command.
+const REPLACED: [(&str, &str); 6] = [
     ("--over 5m", "--over 2s"),
     ("--over 2m", "--over 1s"),
     ("--hold 10m", "--hold 1s"),
     ("/etc/isthmus/", ""),
     ("/var/lib/isthmus", "restored"),
+    // Its agents would get no changes until they notice that a running server has no leader.
+    (
+        "isthmus members remove 3",
+        "isthmus members remove 3 && target/debug/isthmus-lab stop server-3",
+    ),
 ];
 
 /// Beginnings of commands that cannot run here, with the reason.
