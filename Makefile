@@ -13,7 +13,7 @@ PARTS ?=
 # The time for `make verify`, without builds. With PARTS, it has no limit by default.
 MINUTES ?= $(if $(PARTS),,45)
 # These parts are also targets.
-POD_PARTS := slow releases $(subst _,-,$(patsubst multi-cluster-e2e/pods/soak/test_%.py,%,$(wildcard multi-cluster-e2e/pods/soak/test_*.py)))
+POD_PARTS := slow $(subst _,-,$(patsubst multi-cluster-e2e/pods/soak/test_%.py,%,$(wildcard multi-cluster-e2e/pods/soak/test_*.py)))
 # The test binaries of the two conformance suites.
 export MCS_SUITE ?= $(SUITE)
 export GATEWAY_SUITE ?= $(SUITE)

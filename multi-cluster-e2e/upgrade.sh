@@ -5,7 +5,6 @@
 #
 # The arguments are directories with the binaries. The lab starts with those of PREVIOUS. Each step restarts one process with
 # the other build and its data, and checks that a new export and a changed endpoint reach the other cluster.
-# At the end, a current cluster without an inbound address runs beside a cluster of PREVIOUS.
 set -eu
 . "$(dirname "$0")/../deploy/setup/common.sh"
 [ $# -eq 2 ] || fail "usage: $0 PREVIOUS CURRENT" 2
@@ -53,11 +52,9 @@ switch() {
         step=$((step + 1))
         sed "s/echo/step-$step/" "$work/echo.yaml" >"$manifests/step.yaml"
         expect echo-1 call
-        # The exporter lists its endpoints as soon as it and all servers can.
-        if is_current west-agent west-gateway server-3; then expect '  ready  ' explain; fi
+        expect '  ready  ' explain
         sed "s/echo/step-$step/; s/\.254\.1\"/.254.2\"/" "$work/echo.yaml" >"$manifests/step.yaml"
         expect whoami-1 call
-        # Only now: without endpoint lists, Envoy would stay on its connection to the first endpoint.
         expect whoami-1 call --envoy
         say "step $step passed; current build:$upgraded"
     done
@@ -72,18 +69,6 @@ all_combinations() {
 all_combinations
 switch west-gateway west-agent east-agent server-1 server-2 server-3 east-agent west-agent west-gateway
 all_combinations
-
-switch west-gateway west-agent
-step=nat
-sed -i '/^\[\[gateways\]\]/,$d' "$work/lab/clusters/west/agent.toml"
-printf '[connectivity]\ninbound = false\n' >>"$work/lab/clusters/west/agent.toml"
-{ lab stop west-agent && lab start west-agent; } >/dev/null 2>&1 || fail "cannot restart west-agent"
-expect 'no inbound address' cli clusters
-sed s/whoami/old/ "$work/lab/clusters/east/manifests/whoami.yaml" >"$work/lab/clusters/east/manifests/old.yaml"
-expect whoami-1 lab curl west http://old.demo.svc.clusterset.local:8080/
-expect whoami-1 lab curl west http://old.demo.svc.clusterset.local:8080/ --envoy
-expect 'reach west (no inbound address)' cli check
-say "step $step passed: $(cli check 2>&1 | grep 'reach west')"
 lab down
 trap - EXIT
 rm -r "$work"

@@ -39,7 +39,7 @@ jobs:
     env:
       PART: ${{ matrix.part }}
     steps:
-      # The upgrade tests build earlier releases from the history.
+      # The upgrade tests build the previous release from the history.
       - uses: actions/checkout@v5
         with: {persist-credentials: false, fetch-depth: 0}
       - run: rustup toolchain install

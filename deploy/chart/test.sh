@@ -93,6 +93,9 @@ for values in "$here"/ci/*-values.yaml; do
     output=$(kubectl apply --server-side --dry-run=server --validate=strict -f "$name.yaml" 2>&1 >/dev/null | grep -v hostPath) || true
     [ -z "$output" ] || problem "$name: kubectl apply: $output"
 done
+for values in "$root"/deploy/installations/*/*-values.json; do
+    "$bin/helm" template isthmus "$here" --values "$values" >/dev/null 2>render || problem "$values: helm template: $(cat render)"
+done
 # Invalid values and objects must be rejected. Otherwise, the checks above prove nothing.
 refuse() {
     ! "$bin/helm" template isthmus "$here" --values "$here/ci/agent-values.yaml" "$@" >/dev/null 2>&1 || problem "helm accepts $*"
@@ -111,7 +114,7 @@ refuse --set 'gateway.importsFrom={10.0.0.1}'
     problem "the NetworkPolicy does not name the clients of imports"
 refuse --set gateway.accessLog=yes
 refuse --set gateway.proxyProtocol=true
-# logs MODE ARGUMENT...: the east-west gateways have this access log. Empty: off.
+# logs MODE ARGUMENT...: the east-west gateways have this access log.
 logs() {
     expected=$1
     shift
@@ -120,11 +123,12 @@ logs() {
 }
 logs errors
 logs all --set gateway.accessLog=all
-logs '' --set gateway.accessLog=false
-logs '' --set-string compatibilityVersion=0.4
-refuse --set login.apiGroup=example.com
-"$bin/helm" template isthmus "$here" --values "$here/ci/agent-values.yaml" --set-string compatibilityVersion=0.4 | grep login_api_group &&
-    problem "the roles of an installation of release 0.4 change their API group"
+logs off --set gateway.accessLog=false
+for removed in compatibilityVersion=0.4 imports.addresses=vip imports.keepVips=false login.apiGroup=isthmus.dev globalDns.ownPods=false \
+    server.drainsAreLastResort=false sidecars.clientAddress=pod ambient.clientAddress=pod podVips=auto exports.byLabel=auto; do
+    "$bin/helm" template isthmus "$here" --values "$here/ci/agent-values.yaml" --set "$removed" 2>&1 | grep -q "$removed is removed: " ||
+        problem "helm names no step for $removed"
+done
 clean_up_job() { "$bin/helm" template isthmus "$here" --values "$here/ci/agent-values.yaml" "$@" | grep 'name: isthmus-clean-up-'; }
 [ "$(clean_up_job)" != "$(clean_up_job --set image.tag=next)" ] || problem "a new image changes the immutable pod of a Job"
 clean_up_job --set dns.coredns=none >/dev/null || problem "without CoreDNS, no hook removes the failover endpoints"
@@ -141,7 +145,6 @@ captures_with() {
 captures_with '[0-9.]*-capture' published
 captures_with '[0-9.]*' "$here"
 captures_with '[0-9.]*' published --set image.repository=registry.example/isthmus
-captures_with '[0-9.]*' published --set-string compatibilityVersion=0.4
 captures_with next published --set image.tag=next
 captures_with own "$here" --set sidecars.captureImage=nft:own
 refuse --set globalDns.enabled=true
@@ -239,39 +242,40 @@ webhook_port() {
 }
 webhook_port 10250 install
 webhook_port 15017 upgrade --set agent.hostNetwork=true
-webhook_port 15017 upgrade
-webhook_port 10250 upgrade --set sidecars.webhookPort=10250
+webhook_port 15018 upgrade --set sidecars.webhookPort=15018
 for step in false=ClusterIP true=LoadBalancer; do
     release helm upgrade isthmus "$here" --reuse-values --set "connectivity.inbound=${step%=*}"
     [ "$(kubectl --namespace isthmus-system get service isthmus-gateway -o 'jsonpath={.spec.type}')" = "${step#*=}" ] ||
         problem "with connectivity.inbound=${step%=*}, the Service of the gateways is no ${step#*=}"
 done
-# installed_logs MODE ARGUMENT...: the same as `logs`, after an upgrade.
-installed_logs() {
-    expected=$1
-    shift
-    release helm upgrade isthmus "$here" --reuse-values "$@"
-    found=$(kubectl --namespace isthmus-system get configmap/isthmus-gateway -o yaml | sed -n 's/^ *access_log = "\(.*\)"/\1/p')
-    [ "$found" = "$expected" ] || problem "the access log is '$found' after helm upgrade $*"
+upgrade() {
+    "$bin/helm" --kube-apiserver "https://127.0.0.1:$port" --kube-insecure-skip-tls-verify --kube-token "$token" --kubeconfig /dev/null \
+        --namespace isthmus-system upgrade isthmus "$here" --reset-then-reuse-values --dry-run=server "$@" >upgrade.log 2>&1
 }
-installed_logs errors
-installed_logs '' --set gateway.accessLog=off
-installed_logs '' --set gateway.accessLog=auto
-# new_defaults COUNT: so many settings have the default of a new installation after an upgrade with further arguments.
-new_defaults() {
-    count=$1
+# stops STEP ARGUMENT...: an upgrade fails, and names this step.
+stops() {
+    step=$1
     shift
-    release helm upgrade isthmus "$here" --reuse-values --set ambient.enabled=true "$@"
-    kubectl get configmaps --all-namespaces --selector app.kubernetes.io/part-of=isthmus -o 'jsonpath={..data}' >installed.json
-    [ "$(grep -o -e 'pod_vips = true' -e 'client_address = ' -e 'default_cpu = ' installed.json | wc -l)" = "$count" ] ||
-        problem "helm upgrade $*: not $count new defaults"
+    if upgrade "$@" || ! grep -q "$step" upgrade.log; then problem "helm upgrade $* does not stop with '$step': $(head -n 5 upgrade.log)"; fi
 }
-new_defaults 4
-# As after the installation of release 0.3.
-kubectl --namespace isthmus-system annotate configmap isthmus-agent isthmus.dev/compatibility-version- >/dev/null
-new_defaults 0
-new_defaults 1 --set podVips=true
-new_defaults 4 --set compatibilityVersion=0.4
+passes() { upgrade "$@" || problem "helm upgrade $*: $(cat upgrade.log)"; }
+# The ConfigMap of release 0.5, in a cluster that was first installed with release 0.3.
+kubectl --namespace isthmus-system patch configmap isthmus-agent --type=merge >/dev/null \
+    --patch '{"metadata": {"annotations": {"isthmus.dev/compatibility-version": "0.3"}}, "data": {"agent.toml": ""}}'
+stops exports.byLabel=off
+passes --set exports.byLabel=off
+passes --set exports.byLabel=namespaces
+kubectl create -f - >/dev/null <<YAML
+{apiVersion: v1, kind: Service, metadata: {name: import, namespace: default},
+ spec: {type: LoadBalancer, loadBalancerClass: isthmus.dev/vip, ports: [{port: 80}]}}
+YAML
+stops imports.keepVips=false --set exports.byLabel=off
+kubectl delete service import --namespace default >/dev/null
+kubectl --namespace isthmus-system create configmap isthmus-server --from-literal server.toml= >/dev/null
+stops server.drainsAreLastResort=true --set exports.byLabel=off,server.enabled=true \
+    --set-json 'server.members=[{"id": 1, "api": "a.example:7400", "raft": "a.example:7401"}]'
+kubectl --namespace isthmus-system label configmap isthmus-server app.kubernetes.io/version=0.4.0 >/dev/null
+stops 'release 0.5 first, which is the commit 6616b36c' --set exports.byLabel=off
 release helm uninstall isthmus
 # Argo CD has no `lookup`, but passes the kinds of the cluster.
 "$bin/helm" template isthmus "$here" --values "$here/ci/agent-values.yaml" --api-versions extensions.istio.io/v1alpha1/WasmPlugin 2>/dev/null |

@@ -12,12 +12,9 @@ network: ""
 region: ""
 # Zone of endpoints that have none.
 zone: ""
-# The release whose defaults apply where a new default could break applications: "0.3" or "0.4". Empty: the release with which the
-# cluster was first installed. Tools that only render the chart, such as Argo CD, cannot see that release, and get "0.4".
-compatibilityVersion: ""
 # Whether clusters in other networks reach the pods of exported headless Services through the gateways. With false, their names resolve
-# to the addresses of the pods. auto: true, but false with compatibilityVersion 0.3.
-podVips: auto
+# to the addresses of the pods.
+podVips: true
 # SPIFFE trust domain of the cluster. Default: <cluster>.<clusterset>. Another one needs `isthmus token create --trust-domain`, except with `isthmus install` and `join`.
 trustDomain: ""
 # DNS domain of the Services in this cluster.
@@ -56,25 +53,18 @@ httpProxy:
 
 # How pods without a proxy reach imports. Guide: docs/tasks/imports.md.
 imports:
-  # What the name of an import resolves to. clusterIP: the address of a ClusterIP Service. vip: the address that the import has in all
-  # clusters, through a Service of type LoadBalancer. auto: clusterIP, unless the installation is older than this value.
-  addresses: auto
-  # With clusterIP: whether imports that have a VIP keep it, for clients that have cached it.
-  keepVips: true
   # Whether local clients connect directly to the local pods of all exports. Otherwise, only if a NetworkPolicy can select the pods,
   # or while the cluster has a policy of a CNI, such as a CiliumNetworkPolicy.
   direct: false
-  # Whether pods without a proxy follow the trafficDistribution of an import. auto: true for a new installation, and false after an upgrade
-  # or with compatibilityVersion.
-  preferZone: auto
+  # Whether pods without a proxy follow the trafficDistribution of an import.
+  preferZone: true
   # The namespaces that the agent creates if another cluster exports a service of them, such as [shop, "team-*"]. It never deletes them.
   createNamespaces: []
 
 exports:
   # Which objects can start exports with the label isthmus.dev/export=true. namespaces: only namespaces. services: also single Services,
-  # so each user who may edit a Service can export it. off: none. auto: namespaces for a new installation, and off after an upgrade
-  # or with compatibilityVersion.
-  byLabel: auto
+  # so each user who may edit a Service can export it. off: none. Default: namespaces.
+  byLabel: ""
 
 # The site of the manual, for the links in alerts and dashboards. A published chart has its address.
 manualUrl: ""
@@ -183,12 +173,11 @@ server:
     generation: 0
     # By cluster, for example west: {credentialSha256: ..., namespaces: [shop], logins: viewer}.
     clusters: {}
-  # Whether a drained cluster serves clients that have no healthy exporter, unless the drain has --fence. Default: true, but false
-  # in clustersets that were created by release 0.3 or earlier.
+  # Only true is valid. It confirms that a drain without --fence leaves its cluster as the last resort. A clusterset whose drains are
+  # fences with release 0.5 needs it during the upgrade.
   drainsAreLastResort: null
-  # A cluster that was off for more days needs a join token. 0: no limit. Default: 0, but 90 in clustersets that were created by
-  # release 0.3 or earlier.
-  maxOfflineDays: null
+  # A cluster that was off for more days needs a join token. 0: no limit.
+  maxOfflineDays: 0
   # What each cluster may publish: exports, their endpoints and bytes, and the rates of changes. Set the same at all servers. Above
   # memoryBytes, a server accepts no new exports and streams. 0: the default, which is in docs/operations/sizing.md.
   limits: {exports: 0, endpoints: 0, bytes: 0, changesPerSecond: 0, changesBurst: 0, bytesPerSecond: 0, streams: 0, memoryBytes: 0}
@@ -285,8 +274,7 @@ agent:
     # Lifetime of that Certificate. cert-manager renews it after two thirds.
     duration: 2160h
     # Whether that CA may sign only host names under svc and cluster.local, besides SPIFFE IDs. It needs cert-manager 1.17 or later.
-    # Default: true, but false with compatibilityVersion 0.3.
-    nameConstraints: null
+    nameConstraints: true
   # Runs the agents in the network of their nodes, for an API server that cannot reach pods, as on EKS with an overlay network.
   # Guide: docs/tasks/sidecars.md.
   hostNetwork: false
@@ -396,9 +384,8 @@ gateway:
   importsFrom: []
   # Whether proxies of other clusters can also connect with HBONE, at port 15008. East-west gateways do not need it.
   hbone: false
-  # Which connections get a line of JSON in the gateway's log: off, errors or all. auto: errors, but off with a compatibilityVersion,
-  # and after the upgrade of a cluster that has no access log.
-  accessLog: auto
+  # Which connections get a line of JSON in the gateway's log: off, errors or all.
+  accessLog: errors
   # CPU and memory of the container.
   resources:
     requests: {cpu: 100m, memory: 64Mi}
@@ -429,17 +416,16 @@ sidecars:
   enabled: false
   # Image with Envoy 1.40. CRI-O rejects a name without a registry.
   image: docker.io/envoyproxy/envoy:distroless-v1.40.2
-  # CPU and memory of sidecars without annotations, as in a container. Default: requests of 50m (10m with compatibilityVersion 0.3)
+  # CPU and memory of sidecars without annotations, as in a container. Default: requests of 50m
   # and 48Mi, limits of 2 and 512Mi. requests.cpu also replaces the default of ingress gateways and waypoints, 100m.
   resources: {}
-  # What the applications of new pods see as the address of their clients. original: the client's. fixed: 169.254.15.6. pod: their own,
-  # so a client looks like a local process. auto: fixed, but pod with compatibilityVersion 0.3.
-  clientAddress: auto
+  # What the applications of new pods see as the address of their clients. original: the client's. fixed: 169.254.15.6.
+  clientAddress: fixed
   # What redirects the connections of a pod to its sidecar. pod: an init container of the pod, which needs NET_ADMIN. node: a
   # DaemonSet in nodeNamespace, so that pods comply with the restricted pod security standard.
   capture: pod
   # The image of that init container, which needs only nft. `make images` builds a small one, isthmus:VERSION-capture. Default: the
-  # published small image in a new installation that does not set image.repository, image.tag or image.digest, and otherwise `image`.
+  # published small image, or `image` if image.repository, image.tag or image.digest is set.
   captureImage: ""
   # Whether the labels istio-injection=enabled and sidecar.istio.io/inject, and Istio's annotations of pods, mean the same
   # as those of Isthmus; with Istio's semantics also istio.io/rev. Remove Istio's own injection first.
@@ -455,8 +441,8 @@ sidecars:
   clusterLocalFailover: false
   # Lets the agent read Secrets by name in all namespaces, for the credentialName of DestinationRules. ingress.enabled implies it.
   readSecrets: false
-  # Whether pods with a sidecar can connect to other destinations than Services and pods: ALLOW_ANY or
-  # REGISTRY_ONLY.
+  # Whether pods with a sidecar or in ambient mode can connect to other destinations than Services and pods:
+  # ALLOW_ANY or REGISTRY_ONLY.
   outboundTrafficPolicy: ALLOW_ANY
   # How all Envoys normalize paths, as in Istio: NONE, BASE, MERGE_SLASHES or DECODE_AND_MERGE_SLASHES. Empty: BASE at ingress
   # gateways, and with Istio's semantics also at sidecars and waypoints.
@@ -465,8 +451,7 @@ sidecars:
   #   opa: {service: "opa/opa:9191", protocol: grpc}
   # Reference: docs/reference/authorization-policy.md.
   authorizers: {}
-  # The API server must reach this port of the agent. 0: the port in use, or else 10250, which firewalls of managed clusters allow;
-  # 15017 with agent.hostNetwork. Without access to the cluster, as in Argo CD, the chart cannot see the port in use.
+  # The API server must reach this port of the agent. 0: 10250, which firewalls of managed clusters allow, or 15017 with agent.hostNetwork.
   webhookPort: 0
 
 # Ambient mode (alpha): mTLS and an identity for pods without a sidecar. Namespaces opt in with the label
@@ -480,8 +465,8 @@ ambient:
   waypoints: false
   # Lets virtual machines join. The east-west gateways then forward their connections to the agent, and the agent may read Secrets by name.
   machines: false
-  # Like sidecars.clientAddress. auto: original, but pod with compatibilityVersion 0.3.
-  clientAddress: auto
+  # Like sidecars.clientAddress.
+  clientAddress: original
   # How long a replaced node proxy serves its open connections.
   drainSeconds: 300
   # Maximum number of connections of one pod, for each direction.
@@ -569,18 +554,13 @@ dns:
 login:
   # For each of these clusters, creates the ClusterRole isthmus-operator-CLUSTER, whose users may drain only that cluster.
   operatorsOf: []
-  # The API group of the RBAC rules that grant roles: login.isthmus.dev or isthmus.dev. With isthmus.dev, a wildcard for the CRDs of Isthmus
-  # also grants the role admin. auto: login.isthmus.dev for a new installation, and isthmus.dev after an upgrade or with compatibilityVersion.
-  apiGroup: auto
 
 # Public names that the ingress gateways of several clusters serve. Guide: docs/tasks/global-dns.md.
 globalDns:
   # Runs an authoritative name server of the zone, behind the Service isthmus-global-dns. Gateways also publish their hosts without
   # it.
   enabled: false
-  # Whether it runs in pods without credentials, instead of in the agents. Default: true, but false with compatibilityVersion 0.3.
-  ownPods: null
-  # Number of those pods. They have the node selector and the tolerations of the agents.
+  # Number of its pods, which have no credentials. They have the node selector and the tolerations of the agents.
   replicas: 2
   # The zone that is delegated to the clusters, such as global.example.com.
   zone: ""

@@ -11,9 +11,7 @@ root=$(cd "$here/../.." && pwd)
 
 stage=$1 profile=$2 sample=$3 from=$4 envoy=$5 architecture=$6
 
-programs='isthmus isthmus-agent isthmus-gateway isthmus-server'
-# Earlier releases lack it.
-[ -n "$from" ] && [ ! -e "$from/isthmus-node" ] || programs="$programs isthmus-node"
+programs='isthmus isthmus-agent isthmus-gateway isthmus-server isthmus-node'
 if [ -z "$from" ] && [ -n "$architecture" ]; then
     # shellcheck disable=SC2086 # names
     from=$("$root/deploy/setup/cross.sh" "$architecture" "$profile" $programs)

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs the conformance suite of the multi-cluster Services API on two kind clusters, with VIPs and with cluster IPs, and saves the report.
+# Runs the conformance suite of the multi-cluster Services API on two kind clusters, and saves the report.
 #
 #   deploy/kind/conformance.sh SUITE [--from DIR] [--keep] [FLAG...]
 #
@@ -18,17 +18,14 @@ here=$(cd "$(dirname "$0")" && pwd)
 suite_arguments conformance "$@"
 results=$state/conformance
 passed=true
-# The report is that of the last run, which has the default of a new installation.
-for addresses in vip clusterIP; do
-    # The suite expects the addresses of pods in the records of headless services, as in a shared pod network.
-    lab_for_suite east,west "network=shared,imports.addresses=$addresses"
-    began=$(now)
-    mkdir -p "$results"
-    rm -f "$results"/report.*
-    # shellcheck disable=SC2086 # flags
-    (cd "$results" && "$suite" -kubeconfig "$kubeconfig" -contexts kind-east,kind-west \
-        -organization Isthmus -project Isthmus -version "$version" --ginkgo.no-color $rest) || passed=false
-    done_in "$began" "the suite has finished with imports.addresses=$addresses"
-done
+# The suite expects the addresses of pods in the records of headless services, as in a shared pod network.
+lab_for_suite east,west network=shared
+began=$(now)
+mkdir -p "$results"
+rm -f "$results"/report.*
+# shellcheck disable=SC2086 # flags
+(cd "$results" && "$suite" -kubeconfig "$kubeconfig" -contexts kind-east,kind-west \
+    -organization Isthmus -project Isthmus -version "$version" --ginkgo.no-color $rest) || passed=false
+done_in "$began" "the suite has finished"
 save_report kubernetes-sigs/mcs-api "two kind clusters with one node each" "$results" docs/conformance report.yaml report.html
 [ "$passed" = true ]

@@ -2,7 +2,7 @@
 # Starts the kind lab: kind clusters connected by Isthmus, with a sample application.
 #
 #   deploy/kind/up.sh [--clusters east,west,south] [--profile dev|release] [--from DIR] [--no-samples] [--set KEY=VALUE]
-#                     [--workers CLUSTER=N] [--dual-stack] [--shared-root] [--telemetry] [--empty] [--release DIR]
+#                     [--workers CLUSTER=N] [--dual-stack] [--shared-root] [--telemetry] [--empty]
 #                     [--wan A-B=DELAY,LOSS%] [--nftables CLUSTER] [--semantics isthmus|istio] [--values FILE]
 #                     [--nat CLUSTER] [--relay CLUSTER] [--ipv6-only]
 #
@@ -24,7 +24,6 @@
 #   --nat          put a cluster behind NAT, and join it with --no-inbound; repeat it for more clusters, and see deploy/kind/nat.sh
 #   --relay        make a cluster a relay for the clusters that are no relays; repeat it for more relays
 #   --empty        only create the clusters, with the images and the CRDs of the Gateway API
-#   --release      install the chart and the debug build of another checkout with helm, for example of an earlier release
 #
 # Requires Docker or Podman; root on Debian starts Docker if neither runs. kind, kubectl and helm are provided if they are not
 # installed. The state is in .kind/: .kind/config is the kubeconfig for all clusters, and .kind/isthmus is the CLI. Run the
@@ -33,7 +32,7 @@ set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib.sh"
 
-clusters='east west south' profile=dev from='' samples=true values='' workers='' family=ipv4 checkout='' shared_root='' empty=false
+clusters='east west south' profile=dev from='' samples=true values='' workers='' family=ipv4 shared_root='' empty=false
 telemetry='' wan='' nftables='' values_file='' semantics='' nat='' relays=''
 while [ $# -gt 0 ]; do
     case $1 in
@@ -43,7 +42,7 @@ while [ $# -gt 0 ]; do
     --telemetry) telemetry=$here/telemetry ;;
     --dual-stack) family=dual ;;
     --ipv6-only) family=ipv6 ;;
-    --clusters | --profile | --from | --set | --workers | --release | --wan | --nftables | --semantics | --values | --nat | --relay)
+    --clusters | --profile | --from | --set | --workers | --wan | --nftables | --semantics | --values | --nat | --relay)
         [ $# -ge 2 ] || fail "$1 requires a value" 64
         case $1 in
         --clusters) clusters=$(printf %s "$2" | tr ',' ' ') ;;
@@ -57,7 +56,6 @@ while [ $# -gt 0 ]; do
         --wan) wan=${wan:+$wan,}$2 ;;
         --nat) has "$nat" "$2" || nat=${nat:+$nat }$2 ;;
         --relay) has "$relays" "$2" || relays=${relays:+$relays }$2 ;;
-        --release) checkout=$2 from=$2/target/debug ;;
         esac
         shift
         ;;
@@ -72,8 +70,7 @@ case $semantics in '' | isthmus | istio) ;; *) fail "--semantics must be isthmus
 for name in $nftables $nat $relays ${telemetry:+east west}; do
     has "$clusters" "$name" || fail "these options require the cluster $name; add it to --clusters" 64
 done
-[ -z "$checkout" ] || [ -z "$nat$relays" ] || fail "--release installs with helm; omit --nat and --relay" 64
-[ "$family" != ipv6 ] || [ -z "$nat$telemetry$checkout" ] || fail "--nat, --telemetry and --release require IPv4; omit --ipv6-only" 64
+[ "$family" != ipv6 ] || [ -z "$nat$telemetry" ] || fail "--nat and --telemetry require IPv4; omit --ipv6-only" 64
 for name in $relays; do
     ! has "$nat" "$name" || fail "the relay $name needs an inbound address; omit --nat $name" 64
 done
@@ -208,17 +205,13 @@ join() { if has "$nat" "$1"; then add "$1" join --no-inbound; else add "$1" join
 # shellcheck disable=SC2086 # names
 at_once prepare $clusters
 # shellcheck disable=SC2086 # names
-if [ -n "$checkout" ]; then
-    . "$here/with-helm.sh"
-else
-    set -- $public $nat
-    add "$1" install --clusterset "$CLUSTERSET" $shared_root
-    done_in "$began" "isthmus install: $1"
-    began=$(now)
-    shift
-    at_once join "$@"
-    [ $# = 0 ] || done_in "$began" "isthmus join: $*"
-fi
+set -- $public $nat
+add "$1" install --clusterset "$CLUSTERSET" $shared_root
+done_in "$began" "isthmus install: $1"
+began=$(now)
+shift
+at_once join "$@"
+[ $# = 0 ] || done_in "$began" "isthmus join: $*"
 
 # 6. The sample application, and the first request between clusters.
 if [ "$samples" = true ]; then

@@ -3,7 +3,8 @@
 #
 #   deploy/setup/release.sh COMMIT
 #
-# The binaries are in target/debug of that directory. Later runs take a second.
+# The binaries are in target/optimized of that directory. Unoptimized ones would take CPU time that a lab on two cores
+# needs for its API servers. Later runs take a second.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/common.sh"
@@ -18,9 +19,6 @@ if [ ! -d "$checkout" ]; then
     git -C "$here/../.." archive "$1" | tar -x -C "$checkout.new"
     mv "$checkout.new" "$checkout"
 fi
-# Release 0.1 has no node proxy.
-node=''
-[ ! -d "$checkout/east-west-gateway/node" ] || node=--bin=isthmus-node
-(cd "$checkout" && CARGO_INCREMENTAL=0 "${CARGO:-cargo}" build --locked --target-dir target --workspace \
-    --bin isthmus --bin isthmus-agent --bin isthmus-gateway --bin isthmus-server --bin isthmus-lab $node) >&2
+(cd "$checkout" && CARGO_INCREMENTAL=0 "${CARGO:-cargo}" build --locked --target-dir target --workspace --profile optimized \
+    --bin isthmus --bin isthmus-agent --bin isthmus-gateway --bin isthmus-server --bin isthmus-lab --bin isthmus-node) >&2
 printf '%s\n' "$checkout"

@@ -30,8 +30,7 @@ PHASES = {
     "disaster": "the loss of the cluster with the only server, in a new lab",
     "gitops": "members and grants from Git, in new labs",
     "compromise": "the runbook for stolen credentials, in a new lab",
-    "upgrade": "an upgrade from the previous release and its rollback, in a new lab",
-    "releases": "upgrades from earlier releases, each in a new lab",
+    "upgrade": "upgrades from the previous release with its defaults and with the earliest, each in a new lab",
     "soak": "tests that need real time, another lab or outside software",
     "cost": "measurements of CPU time and memory",
 }

@@ -69,7 +69,11 @@ WRITTEN = [
     ("isthmus.dev/address", "Lease annotation", "The address of the leading agent."),
     ("isthmus.dev/corefile", "CoreDNS pod annotation", "The hash of the configuration with which the pod started."),
     ("isthmus.dev/stub-domain", "kube-dns ConfigMap annotation", "The address that the agent has added to `stubDomains`."),
-    ("isthmus.dev/compatibility-version", "ConfigMap annotation", "The release whose defaults an upgrade keeps."),
+    (
+        "isthmus.dev/compatibility-version",
+        "ConfigMap annotation",
+        "Only release 0.5 writes it. An upgrade recognizes that release by it.",
+    ),
     ("isthmus.dev/sidecars-implied", "ConfigMap annotation", "Only ambient mode or ingress gateways enable the webhook."),
     (
         "isthmus.dev/zone isthmus.dev/name-server isthmus.dev/name-servers",
@@ -82,6 +86,11 @@ WRITTEN = [
     ("isthmus.dev/probe-expires", "Namespace label", "The Unix time after which the CLI removes the namespace of a check."),
     ("isthmus.dev/accepts-waypoints", "Exported endpoint label", "Waypoints of other clusters can route to the endpoint."),
     ("isthmus.dev/keeps-connections", "Exported endpoint label", "Idle connections to the endpoint can stay open longer."),
+    (
+        "isthmus.dev/subset-only",
+        "Exported endpoint label",
+        "On these ports, other clusters reach the endpoint only through a subset.",
+    ),
     ("machines.isthmus.dev/group", "WorkloadEntry label", "The WorkloadGroup of a virtual machine."),
     (
         "machines.isthmus.dev/token-hash machines.isthmus.dev/key-hash",

@@ -75,13 +75,9 @@ def with_software(name: str, variable: str, lab: Lab = Lab.SHARED, programs: tup
     return on_pods(name, lab=lab, options=(f"--{option}={path}",), programs=programs, variables=(variable,))
 
 
-def upgrade_from(name: str, markers: str, commit: str, options: Command = ()) -> Part:
+def upgrade_from(commit: str) -> Part:
     build = ("sh", "-c", f"make optimized && deploy/setup/release.sh {commit}")
-    return on_pods(name, markers, Lab.OWN, options=options, build=build)
-
-
-def earlier_release(version: str, commit: str) -> Part:
-    return upgrade_from(f"release-{version}", "releases", commit, ("-k", commit))
+    return on_pods("upgrade", lab=Lab.OWN, build=build)
 
 
 def in_rust(name: str) -> Part:
@@ -124,18 +120,16 @@ SOAK_IN_SHARED_LAB = [
     with_software("policy-engine", "POLICY_ENGINE", programs=("iptables", "ipset")),
 ]
 E2E_IN_OWN_LABS = [
-    upgrade_from("upgrade", "upgrade", PREVIOUS_RELEASE),
+    upgrade_from(PREVIOUS_RELEASE),
     phase("disaster", Lab.OWN),
     phase("gitops", Lab.OWN),
     phase("compromise", Lab.OWN),
 ]
-RELEASES = [earlier_release("0.3", "4688807e"), earlier_release("0.2", "ba4e20ca"), earlier_release("0.1", "db25686")]
 SOAK_IN_OWN_LABS = [
     *(on_pods(name, lab=Lab.OWN) for name in ("tutorial", "install-guides", "three-clusters", "two-nats", "ipv6-only")),
     *(on_pods(name, lab=Lab.OWN) for name in ("three-nodes", "slow-load-balancer")),
     with_software("cert-manager-recovery", "CERT_MANAGER", Lab.OWN),
     with_software("istiod", "ISTIOD", Lab.OWN),
-    *RELEASES,
     on_pods("publish", lab=Lab.OWN, programs=("docker-registry", "qemu-aarch64-static", "cosign")),
     conformance("conformance", "MCS_SUITE"),
     conformance("gateway-conformance", "GATEWAY_SUITE"),
@@ -155,7 +149,6 @@ GROUPS = {
     "e2e": [INSTALL, *E2E_WITH_ALL_PODS, *E2E_WITH_FEW_PODS, *E2E_IN_OWN_LABS],
     "soak": [INSTALL, *SLOW_WITH_ALL_PODS, *SOAK_IN_SHARED_LAB, *SOAK_IN_OWN_LABS],
     "slow": [INSTALL, *SLOW_WITH_ALL_PODS],
-    "releases": RELEASES,
 }
 
 

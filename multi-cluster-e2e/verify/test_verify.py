@@ -53,12 +53,8 @@ def test_pass_at_an_unknown_commit_is_oldest() -> None:
 
 
 def test_groups_and_parts_run_in_the_order_of_the_table() -> None:
-    assert [part.name for part in named(["releases", "global_dns"])] == [
-        "global-dns",
-        "release-0.3",
-        "release-0.2",
-        "release-0.1",
-    ]
+    names = [part.name for part in named(["slow", "global_dns"])]
+    assert names == ["slow-platforms", "slow-others", "slow-disruption", "global-dns", "install"]
 
 
 def collected(markers: str, directory: Path) -> set[str]:

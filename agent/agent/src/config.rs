@@ -89,7 +89,8 @@ pub struct Config {
     pub standalone_ingress: bool,
     /// The authoritative DNS listener for global hosts.
     pub global_dns: Option<AuthoritativeOptions>,
-    /// Whether `isthmus-agent name-server` answers for that zone, instead of this process.
+    /// Whether `isthmus-agent name-server` answers for that zone, instead of this process. It
+    /// always does on Kubernetes, so that no public listener shares a process with the CA key.
     pub has_separate_name_server: bool,
     /// Which Gateways publish global hosts.
     pub global_hosts: GlobalHostSettings,

@@ -9,12 +9,13 @@ mod lookup;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use agent_imports::FailoverContext;
 use federation_kit::channel::send_if_changed;
 use federation_kit::drain::DrainWatcher;
-use federation_kit::exit::chain;
 use federation_kit::keyed_semaphore::KeyedSemaphore;
+use federation_kit::state_file::{Format, StateFile};
 use federation_model::ids::GatewayHost;
 use federation_model::named_gateway::{HostAddresses, MAX_NAMED_GATEWAYS};
 use federation_model::{ClusterId, FederationView, NamedGateway};
@@ -22,7 +23,7 @@ use tokio::sync::watch;
 use tokio_stream::{StreamExt, StreamMap};
 
 use self::lookup::{Answers, Lookup};
-use crate::storage::data_dir::{read_json, save_json};
+use crate::storage::data_dir::MAX_FILE_BYTES;
 
 /// Maximum number of running lookups for the names of one cluster. The lookup of a withdrawn name
 /// cannot be canceled.
@@ -47,13 +48,14 @@ pub(crate) struct HostResolver {
     file: PathBuf,
 }
 
+fn state_file(path: PathBuf) -> StateFile<HostAddresses> {
+    StateFile::new(path, MAX_FILE_BYTES, Format::json_value())
+}
+
 impl GatewayHosts {
     /// Starts with the answers in `file`. Blocking.
     pub(crate) fn load(file: PathBuf) -> (Self, HostResolver) {
-        let saved = read_json(&file).unwrap_or_else(|error| {
-            tracing::warn!(error = %chain(&error), "ignoring the saved addresses of gateways");
-            None
-        });
+        let saved = state_file(file.clone()).load_or_log();
         let (wanted, wanted_seen) = watch::channel(BTreeMap::new());
         let (answers, answers_seen) = watch::channel(Arc::new(saved.unwrap_or_default()));
 
@@ -142,7 +144,17 @@ impl HostResolver {
         self.run_with(Arc::new(lookup::ask_system), drain).await;
     }
 
-    async fn run_with(mut self, lookup: Lookup, drain: DrainWatcher) {
+    async fn run_with(self, lookup: Lookup, drain: DrainWatcher) {
+        let saving = state_file(self.file.clone()).save_changes(
+            self.answers.subscribe(),
+            |answers| Some(Arc::unwrap_or_clone(answers)),
+            Duration::ZERO,
+            drain.clone(),
+        );
+        tokio::join!(saving, self.resolve(lookup, drain));
+    }
+
+    async fn resolve(mut self, lookup: Lookup, drain: DrainWatcher) {
         let mut streams = StreamMap::new();
         loop {
             let mut answers = HostAddresses::clone(&self.answers.borrow());
@@ -160,10 +172,7 @@ impl HostResolver {
                 () = drain.wait() => return,
             }
 
-            let answers = Arc::new(answers);
-            if send_if_changed(&self.answers, Arc::clone(&answers)) {
-                save_json(self.file.clone(), answers, "addresses of gateways").await;
-            }
+            send_if_changed(&self.answers, Arc::new(answers));
         }
     }
 

@@ -35,7 +35,8 @@ pub(crate) const DAEMON: Daemon = Daemon {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NameServerConfig {
-    /// The HTTP port of an agent that has `ISTHMUS_SEPARATE_NAME_SERVER`: `http://host:port`.
+    /// The HTTP port of an agent: `http://host:port`. An agent that reads files needs the variable
+    /// `ISTHMUS_SEPARATE_NAME_SERVER`.
     agent: String,
     /// Listen address for probes and metrics.
     http_listen: SocketAddr,

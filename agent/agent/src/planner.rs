@@ -20,6 +20,7 @@ mod outputs;
 mod pod_access;
 mod publisher;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -47,7 +48,7 @@ pub(crate) use client_access::{ClientAccessTracker, FilterSupport, PolicyPaths, 
 pub(crate) use effective_view::ViewTracker;
 pub(crate) use exports::Exports;
 pub(crate) use kubernetes::{ImportedPorts, KubernetesOutputs, KubernetesPlanner};
-pub(crate) use local_paths::saved_local_paths;
+pub(crate) use local_paths::{save_local_paths, saved_local_paths};
 pub(crate) use local_view::LocalViewCache;
 pub(crate) use mesh::MeshPlanner;
 pub(crate) use outputs::Outputs;
@@ -66,8 +67,6 @@ pub(crate) struct Planner {
     pub(crate) peer_health: PeerHealthTracker,
     pub(crate) gateway_hosts: GatewayHosts,
     pub(crate) leadership: Leadership,
-    /// Whether a replica of release 0.2 serves proxies.
-    pub(crate) has_earlier_replica: watch::Receiver<bool>,
 
     pub(crate) effective_view: ViewTracker,
     pub(crate) exports: Exports,
@@ -80,6 +79,8 @@ pub(crate) struct Planner {
 
     pub(crate) publisher: Publisher,
     pub(crate) outputs: Outputs,
+    /// The internal addresses of the local gateways, to the disk.
+    pub(crate) listed_gateways: watch::Sender<Vec<SocketAddr>>,
     pub(crate) metrics: Metrics,
 }
 
@@ -146,10 +147,7 @@ impl Planner {
 
             self.metrics.source_changed(&source);
 
-            if self
-                .update_settings(&source, &view, &local, publishes)
-                .await
-            {
+            if self.update_settings(&source, &view, &local, publishes) {
                 last.inputs = None;
             }
 
@@ -219,7 +217,6 @@ impl Planner {
             () = self.exports.changed() => {}
             Ok(()) = self.gateway_hosts.changed() => {}
             () = self.publisher.changed() => {}
-            Ok(()) = self.has_earlier_replica.changed() => {}
             Ok(()) = kubernetes::changed(self.kubernetes.as_mut()) => {}
         }
     }
@@ -241,7 +238,7 @@ impl Planner {
     }
 
     /// Updates the ports, namespaces and paths of the plan. Returns whether one of them changed.
-    async fn update_settings(
+    fn update_settings(
         &mut self,
         source: &SourceState,
         view: &FederationView,
@@ -253,7 +250,7 @@ impl Planner {
             .as_mut()
             .is_some_and(|kubernetes| kubernetes.follow_ports(publishes));
         let has_new_config = self.update_plan_config(source, view, local);
-        let has_new_paths = self.update_local_paths().await;
+        let has_new_paths = self.update_local_paths();
 
         has_new_ports || has_new_config || has_new_paths
     }
@@ -262,7 +259,7 @@ impl Planner {
         if let Some(kubernetes) = &mut self.kubernetes {
             kubernetes.restore_ports(drain).await;
             // That may have waited for the first list of the gateways.
-            self.update_local_paths().await;
+            self.update_local_paths();
         }
     }
 
@@ -309,10 +306,6 @@ impl Planner {
 
         if kubernetes.prefers_zones {
             pod_access.gateway_zones = Some(Arc::clone(&gateways.zones));
-        }
-
-        if *self.has_earlier_replica.borrow_and_update() {
-            pod_access = pod_access.for_earlier_release();
         }
 
         if config.namespaces.as_ref() == Some(&objects.namespaces)

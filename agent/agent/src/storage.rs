@@ -3,7 +3,6 @@
 //! Reading order: [`data_dir`] → [`identity_files`] and [`identity_mirror`] (files that must
 //! survive the loss of the directory) → [`egress_ports`] and [`export_settings`].
 
-mod changes;
 pub mod data_dir;
 pub mod egress_ports;
 pub mod export_settings;

@@ -11,11 +11,14 @@ use serde::{Deserialize, Serialize};
 
 use self::shared_rules::SharedRules;
 pub(crate) use self::targets::TargetChanges;
-use crate::{Federation, Member, NodeConfig, Peer, PodConfig, Route};
+use crate::{Federation, NodeConfig, Peer, PodConfig, Route};
 
 /// The newest version of [`Changes`]. `docs/internals/protocols.md` has what each version adds, and
 /// the rules for a new one.
 pub const PROTOCOL_VERSION: u32 = 6;
+/// The oldest version that the agent and the node proxy accept of each other. All later versions
+/// add only fields that it ignores, so the agent writes the same text for each.
+pub const OLDEST_PROTOCOL_VERSION: u32 = 5;
 
 /// New and changed entries. `None` removes one.
 pub(crate) type Patch<K, V> = Vec<(K, Option<V>)>;
@@ -29,7 +32,7 @@ pub struct Changes {
     federation: Option<Arc<Federation>>,
     routes: Patch<SocketAddr, Arc<Route>>,
     peers: Patch<IpAddr, Peer>,
-    /// The routes of which only some targets have changed. Since version 4.
+    /// The routes of which only some targets have changed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     targets: Vec<(SocketAddr, TargetChanges)>,
     // The fields of `OwnChanges`. With `flatten`, serde cannot read numbers as keys of maps.
@@ -50,7 +53,6 @@ pub(crate) struct OwnChanges {
     pub(crate) classes: Patch<String, Arc<str>>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) class_routes: Patch<(Arc<str>, SocketAddr), Arc<Route>>,
-    /// Since version 4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) rules: Vec<SharedRules>,
 }
@@ -82,42 +84,6 @@ impl Changes {
         patch(&mut config.pods, own.pods);
         patch(&mut config.classes, own.classes);
         patch(&mut config.class_routes, own.class_routes);
-    }
-}
-
-impl OwnChanges {
-    /// The form for a node proxy with this [`PROTOCOL_VERSION`]. It leaves out what that version
-    /// cannot read.
-    pub(crate) fn in_version(mut self, version: u32) -> Self {
-        if version >= 4 {
-            self.share_rules();
-        }
-
-        if version < 3 {
-            for (_, member) in self.members_mut() {
-                member.exported_ports.clear();
-                member.forwarded_exports = None;
-            }
-        }
-
-        if version < 2 {
-            let members = self.members_mut();
-            for waypoint in members.filter_map(|(_, member)| member.waypoint.as_mut()) {
-                waypoint.equals.clear();
-            }
-            self.classes.clear();
-            self.class_routes.clear();
-        }
-
-        self
-    }
-
-    /// The ambient pods, each with its UID.
-    fn members_mut(&mut self) -> impl Iterator<Item = (&String, &mut Member)> {
-        self.pods.iter_mut().filter_map(|(uid, pod)| {
-            let member = Arc::make_mut(pod.as_mut()?).member.as_mut()?;
-            Some((&*uid, Arc::make_mut(member)))
-        })
     }
 }
 

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use agent_data_plane::sidecars::PortSet;
+use agent_data_plane::sidecars::{PortSet, range_of};
 use agent_data_plane::{Target, Via};
 use agent_ir::{POD_HOST, PodNetwork};
 use federation_model::{AppProtocol, ClusterId, SpiffeId};
 use serde::{Deserialize, Serialize};
 
-use crate::{Federation, Member, Route};
+use crate::{DatagramPolicy, Federation, Member, Route};
 
 /// All services and peers of the cluster, and the pods of one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -51,6 +51,9 @@ pub struct PodConfig {
     pub network: Arc<PodNetwork>,
     /// `None` outside of ambient mode.
     pub member: Option<Arc<Member>>,
+    /// `None` without a sidecar.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub datagram_policy: Option<DatagramPolicy>,
 }
 
 impl NodeConfig {
@@ -77,6 +80,18 @@ impl NodeConfig {
             via,
         );
         Some(Route::to(vec![target]).into())
+    }
+
+    /// Whether a pod may connect to an address without a [route](Self::route). As with a sidecar,
+    /// `REGISTRY_ONLY` leaves the ranges around the pods with a proxy open.
+    pub fn allows_unrouted(&self, client: &Member, destination: IpAddr) -> bool {
+        if !client.is_registry_only {
+            return true;
+        }
+
+        let range = range_of(destination);
+        let next_peer = self.peers.range(range.0..).next();
+        next_peer.is_some_and(|(peer, _)| range_of(*peer) == range)
     }
 
     /// The destinations that have no target for any client.

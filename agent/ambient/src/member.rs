@@ -6,6 +6,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
+use agent_data_plane::sidecars::PortSet;
 use agent_data_plane::workload_info::WorkloadInfo;
 use agent_ir::{ForwardedExports, Ir, TargetPorts, Workload};
 use agent_policy::{Call, Connection, ConnectionChecks, Domain, PolicyStage, Sent, Verdict};
@@ -26,14 +27,17 @@ pub struct Member {
     pub waypoint: Option<PodWaypoint>,
     /// The service ports of which it is an endpoint, ready or not.
     pub services: BTreeSet<ServicePortId>,
-    /// The ports to which its exports lead. Since version 3 of the protocol.
+    /// The ports to which its exports lead.
     #[serde(default, skip_serializing_if = "TargetPorts::is_empty")]
     pub exported_ports: TargetPorts,
-    /// The exports that it accepts from the local east-west gateways. Since version 3.
+    /// The exports that it accepts from the local east-west gateways.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forwarded_exports: Option<Arc<ForwardedExports>>,
     /// The first Service for each of its ports, with its DNS name.
     pub port_services: BTreeMap<u16, (ServiceId, Arc<str>)>,
+    /// Whether it may connect only to Services and pods of the mesh.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_registry_only: bool,
 }
 
 /// A connection to a pod.
@@ -92,6 +96,7 @@ impl Member {
                 .iter()
                 .map(|(port, id)| (*port, with_host(id)))
                 .collect(),
+            is_registry_only: ir.confines_ambient_pod(pod),
         })
     }
 
@@ -114,6 +119,15 @@ impl Member {
         is_forwarded || self.is_endpoint(service, inbound.destination.port())
     }
 
+    /// Whether the connections to a port belong to its waypoint. `None`: what the client sends
+    /// decides.
+    pub fn is_http(&self, port: u16) -> Option<bool> {
+        if self.policy.accepts_only_http(port) {
+            return Some(true);
+        }
+        self.waypoint.as_ref()?.is_http(port)
+    }
+
     fn is_endpoint(&self, service: &ServicePortId, port: u16) -> bool {
         self.services.contains(service)
             && self
@@ -134,6 +148,8 @@ impl Member {
             trust: Arc::clone(&federation.trust),
             exports: Arc::clone(&federation.exports),
             mtls_required: self.policy.required.clone(),
+            // The last stage knows the hop, and so whether a proxy reads HTTP.
+            http_required: PortSet::default(),
             policies: crate::policy::AtHop(&self.policy, hop),
         }
     }

@@ -1,6 +1,9 @@
 //! The policies of a pod for a proxy that does not read HTTP.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::num::NonZeroU16;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use agent_data_plane::sidecars::PortSet;
@@ -26,22 +29,48 @@ pub struct ConnectionPolicy {
 impl ConnectionPolicy {
     /// `tcp_ports` are those that declare another protocol than HTTP.
     pub fn new(policies: &EffectivePolicies, required: PortSet, tcp_ports: BTreeSet<u16>) -> Self {
-        let tokens = policies
-            .authentications
-            .first()
-            .map(|(name, _)| format!("RequestAuthentication {name}"));
-        let limit = policies
-            .rate_limits
-            .first()
-            .map(|(name, _)| format!("RateLimitPolicy {name}"));
-
         Self {
             required,
             rules: policies.tcp.clone(),
             has_http_rules: policies.http != policies.tcp,
-            http_policy: tokens.or(limit),
+            http_policy: policies.http_policy(),
             tcp_ports,
         }
+    }
+
+    /// Whether it admits all clients on all ports.
+    pub fn is_open(&self) -> bool {
+        self.required == PortSet::default()
+            && self.http_policy.is_none()
+            && !self.rules.is_enforced()
+    }
+
+    /// The addresses that may send datagrams to each port that the rules name, and then to all other
+    /// ports. A datagram counts as a plaintext connection. Empty without AuthorizationPolicies.
+    pub fn datagram_sources(
+        &self,
+        own: &TrustDomain,
+    ) -> Vec<(Option<NonZeroU16>, Vec<RangeInclusive<IpAddr>>)> {
+        if !self.rules.is_enforced() {
+            return Vec::new();
+        }
+
+        let named = self.rules.named_ports();
+        let mut sources = Vec::new();
+        for port in &named {
+            sources.push((Some(*port), self.rules.plaintext_sources(own, *port)));
+        }
+
+        let mut all = (1..=u16::MAX).filter_map(NonZeroU16::new);
+        if let Some(other) = all.find(|port| !named.contains(port)) {
+            sources.push((None, self.rules.plaintext_sources(own, other)));
+        }
+        sources
+    }
+
+    /// Whether a policy about requests closes the port to all other protocols.
+    pub fn accepts_only_http(&self, port: u16) -> bool {
+        self.http_policy.is_some() && !self.tcp_ports.contains(&port)
     }
 }
 
@@ -59,12 +88,15 @@ impl PolicyStage for AtHop<'_> {
         }
 
         if let Some(name) = &policy.http_policy
-            && hop == Hop::Direct
-            && !policy.tcp_ports.contains(&call.port.get())
+            && policy.accepts_only_http(call.port.get())
         {
+            let reason = match hop {
+                Hop::Direct => format!("{name} needs a waypoint or a sidecar"),
+                _ => format!("{name} admits only HTTP, unless a Service declares the port as TCP"),
+            };
             return Decision {
                 verdict: Verdict::Denied,
-                reason: format!("{name} needs a waypoint or a sidecar"),
+                reason,
             };
         }
 

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use agent_data_plane::{EgressListener, Target};
-use agent_ir::waypoint::{Waypoint, WaypointBehavior, service_name};
-use agent_ir::{Backend, BackendId, Endpoint, PortEndpoints, Priority, Topology};
+use agent_ir::waypoint::{RoutingWaypoint, service_name};
+use agent_ir::{AmbientRouting, Backend, BackendId, Endpoint, PortEndpoints, Priority, Topology};
 use federation_model::{AppProtocol, ClusterId, ServiceId};
 use serde::{Deserialize, Serialize};
 
@@ -17,14 +17,13 @@ pub struct Route {
     pub service: Option<(ServiceId, Arc<str>)>,
     /// The targets by priority.
     pub port: EgressListener,
-    /// The route for HTTP connections, if a waypoint replaces the local targets.
+    /// The route for HTTP connections, if a waypoint replaces some targets, or they must not skip it.
     pub http: Option<Arc<Self>>,
     /// Whether the local cluster is the active cluster of the service. Release 0.5 has only this
     /// field, and not [`EgressListener::active_cluster`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_active: bool,
-    /// Whether changes of a list of remote endpoints do not arrive at present. Node proxies before
-    /// 0.5 ignore it.
+    /// Whether changes of a list of remote endpoints do not arrive at present.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_outdated_endpoints: bool,
     /// The east-west gateways of remote endpoints, by the placeholder address of their target.
@@ -48,7 +47,7 @@ impl Route {
     /// The route of clients at a [place](Backend::relevant_place) in the cluster `local`.
     pub(crate) fn new(
         backend: &Backend,
-        waypoint: Option<&Arc<Waypoint>>,
+        routing: &AmbientRouting,
         place: Option<&Topology>,
         local: &ClusterId,
     ) -> Self {
@@ -65,11 +64,15 @@ impl Route {
             gateways: port.endpoints().filter_map(gateways).collect(),
         };
 
-        let port = backend.preferring(place);
-        let http = waypoint
-            .map(|waypoint| encode(&through(waypoint, port.clone(), &backend.id, local)).into());
+        let mut port = backend.preferring(place);
+        // A node proxy cannot originate TLS, and must not send plaintext instead.
+        if backend.policy.origination().is_some() {
+            port.priorities = Arc::default();
+        }
+
+        let http = http_endpoints(routing, &port, &backend.id, local);
         Self {
-            http,
+            http: http.map(|http| encode(&http).into()),
             ..encode(&port)
         }
     }
@@ -82,18 +85,37 @@ impl Route {
     }
 }
 
+/// `None` if HTTP connections have the same endpoints as all others.
+fn http_endpoints(
+    routing: &AmbientRouting,
+    port: &PortEndpoints,
+    id: &BackendId,
+    local: &ClusterId,
+) -> Option<PortEndpoints> {
+    let waypoint = routing.waypoint.as_ref();
+    let routed = waypoint.map(|waypoint| through(waypoint, port.clone(), id, local));
+
+    let is_remote = |endpoint: &Endpoint| endpoint.cluster != *local;
+    if routing.required_route.is_none() || !port.endpoints().any(is_remote) {
+        return routed;
+    }
+
+    let mut http = routed.unwrap_or_else(|| port.clone());
+    http.filter_map(|endpoint| Some(endpoint).filter(|it| !is_remote(it)));
+    Some(http)
+}
+
 /// Replaces the endpoints that the waypoint can reach. Its Envoys get the priority and the total
 /// weight of the first ones.
 fn through(
-    waypoint: &Waypoint,
+    routing: &RoutingWaypoint,
     mut port: PortEndpoints,
     id: &BackendId,
     local: &ClusterId,
 ) -> PortEndpoints {
+    let waypoint = &routing.waypoint;
     let count = u32::try_from(waypoint.endpoints.len()).unwrap_or(u32::MAX);
-    let is_replaced = |endpoint: &Endpoint| {
-        waypoint.behavior == WaypointBehavior::Istio || endpoint.cluster == *local
-    };
+    let is_replaced = |endpoint: &Endpoint| routing.replaces(endpoint, local);
     let priorities = Arc::make_mut(&mut port.priorities);
     if priorities.is_empty() {
         priorities.push(Priority::default());

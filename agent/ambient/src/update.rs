@@ -87,8 +87,8 @@ struct Tables {
 }
 
 impl Update {
-    /// The update from `last`, or else from nothing, in a version of the protocol.
-    pub fn new(last: Option<&NodeView>, view: &NodeView, version: u32) -> Self {
+    /// The update from `last`, or else from nothing.
+    pub fn new(last: Option<&NodeView>, view: &NodeView) -> Self {
         // The order of all endpoints depends on the topology.
         let last = last.filter(|last| last.node.topology == view.node.topology);
 
@@ -98,7 +98,7 @@ impl Update {
         }
 
         let tables = match last {
-            Some(last) => changed_tables(last, view, version),
+            Some(last) => changed_tables(last, view),
             None => Tables {
                 routes: vec![Section::Routes(None)],
                 peers: vec![Section::Peers(None)],
@@ -107,10 +107,10 @@ impl Update {
         };
 
         let nothing = OwnPart::default();
-        let own = view
+        let mut own = view
             .own
-            .changes_since(last.map_or(&nothing, |last| &last.own))
-            .in_version(version);
+            .changes_since(last.map_or(&nothing, |last| &last.own));
+        own.share_rules();
 
         let has_changes = federation.is_some()
             || own != OwnChanges::default()
@@ -191,7 +191,7 @@ impl Iterator for Update {
     }
 }
 
-fn changed_tables(last: &NodeView, view: &NodeView, version: u32) -> Tables {
+fn changed_tables(last: &NodeView, view: &NodeView) -> Tables {
     let topology = &view.node.topology;
     let mut routes = List::default();
     let mut targets = List::default();
@@ -203,10 +203,7 @@ fn changed_tables(last: &NodeView, view: &NodeView, version: u32) -> Tables {
         }
 
         match change.before.zip(change.after) {
-            Some((old, route))
-                if version >= 4
-                    && let Some(changes) = route.changes_since(old, topology) =>
-            {
+            Some((old, route)) if let Some(changes) = route.changes_since(old, topology) => {
                 targets.push_pair(change.key, Some(changes));
             }
             _ => routes.push_pair(change.key, new),

@@ -71,7 +71,7 @@ impl PodWaypoint {
     }
 
     /// Whether a port is declared as HTTP. `None`: what the client sends decides.
-    pub fn is_http(&self, port: u16) -> Option<bool> {
+    pub(crate) fn is_http(&self, port: u16) -> Option<bool> {
         self.protocols
             .get(&port)
             .filter(|app| **app != AppProtocol::Undeclared)

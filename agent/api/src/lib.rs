@@ -11,7 +11,7 @@ mod validity;
 pub use generated::{gateway, node, replica};
 
 /// Metadata key with which a node proxy names the newest version of [`node::NodeUpdate`] that it
-/// can read. The default is 1.
+/// can read.
 pub const NODE_PROTOCOL: &str = "isthmus-node-protocol";
 /// Maximum size of a message between an agent and its gateways, in bytes. Larger than for servers,
 /// because a gateway's configuration with all endpoints is a single message.

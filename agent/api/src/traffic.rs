@@ -20,6 +20,7 @@ impl From<&TrafficReport> for CalledRequest {
             calls: from.imports.iter().map(import_to_wire).collect(),
             edges: edges_to_wire(&from.edges),
             denials: Vec::new(),
+            reached_limits: Vec::new(),
         }
     }
 }

@@ -25,6 +25,10 @@ const EXACT_PREFIX: &str = "x_";
 pub struct Tag(pub u32);
 
 impl Tag {
+    /// Marks an endpoint that gets only the connections for a subset. It is no hash, and a gateway
+    /// of release 0.5 takes it for that of an unknown label.
+    pub const SUBSET_ONLY: Self = Self(1);
+
     /// The tag of an endpoint's identity; zero without one.
     pub fn of_identity(identity: Option<&SpiffeId>) -> Self {
         identity.map_or(Self(0), |id| Self::of(&[&id.to_string()]))
@@ -51,6 +55,13 @@ pub struct EndpointTraits {
     pub identity: Tag,
     /// Its listed labels.
     pub labels: Vec<Tag>,
+}
+
+impl EndpointTraits {
+    /// Whether it has [`Tag::SUBSET_ONLY`].
+    pub fn is_subset_only(&self) -> bool {
+        self.labels.contains(&Tag::SUBSET_ONLY)
+    }
 }
 
 /// The traits of the endpoints of a service port.

@@ -66,8 +66,7 @@ pub struct ExportedPort {
     pub end_to_end: bool,
     /// Ready endpoints in this cluster. Shared between configurations.
     pub endpoints: Arc<BTreeSet<SocketAddr>>,
-    /// What clients select these endpoints by, and the mTLS mode of each. Empty if the agent has a
-    /// release before 0.3.
+    /// What clients select these endpoints by, and the mTLS mode of each.
     #[serde(default)]
     pub traits: Arc<TraitsByAddress>,
     /// See [`EgressListener::sticky`].

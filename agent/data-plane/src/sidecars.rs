@@ -1,6 +1,7 @@
 //! How sidecars reach each other.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
@@ -46,7 +47,7 @@ impl PortSet {
     }
 }
 
-/// What sidecars do with connections to other destinations than Services and pods of the mesh.
+/// What proxies do with connections to other destinations than Services and pods of the mesh.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum OutboundTrafficPolicy {
@@ -55,6 +56,19 @@ pub enum OutboundTrafficPolicy {
     AllowAny,
     /// Close them.
     RegistryOnly,
+}
+
+/// The range around the address of a pod, as its first address and the length of its prefix.
+/// The set of ranges changes only when a node gets its first pod with a sidecar, so that
+/// sidecars rarely need a new listener.
+pub fn range_of(pod: IpAddr) -> (IpAddr, u32) {
+    match pod {
+        IpAddr::V4(address) => (IpAddr::from((address.to_bits() & !0xff).to_be_bytes()), 24),
+        IpAddr::V6(address) => (
+            IpAddr::from((address.to_bits() & !0xffff).to_be_bytes()),
+            112,
+        ),
+    }
 }
 
 #[cfg(test)]

@@ -35,8 +35,7 @@ pub struct EgressListener {
     /// `sessionAffinity: ClientIP`).
     #[serde(default)]
     pub sticky: bool,
-    /// With `sticky`: how long a proxy remembers the target of an idle client. `None` if the agent
-    /// has a release before 0.4.
+    /// With `sticky`: how long a proxy remembers the target of an idle client. `None`: not at all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub affinity_seconds: Option<NonZeroU32>,
     /// Set if the service fails over manually. Connections to all other clusters are closed.

@@ -131,8 +131,11 @@ impl ServicePage<'_> {
             "request": self.request.map(evaluate),
         });
 
-        if let Some((page, waypoint)) = page.as_object_mut().zip(self.ir.routing_waypoint(id)) {
-            page.insert("waypoint".to_owned(), waypoint.deployment.clone().into());
+        if let Some((page, routing)) = page.as_object_mut().zip(self.ir.routing_waypoint(id)) {
+            page.insert(
+                "waypoint".to_owned(),
+                routing.waypoint.deployment.clone().into(),
+            );
         }
 
         page

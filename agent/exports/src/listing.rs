@@ -96,10 +96,16 @@ pub fn keep_published<'a>(
         let export = Arc::make_mut(&mut own.export);
         export.endpoint_list.clone_from(&last.endpoint_list);
 
+        let listed =
+            |backend: &LocalEndpoint| last.endpoint_list.as_ref()?.endpoints().get(&backend.id);
+        for backend in &own.backends {
+            if listed(backend).is_some_and(|it| it.class.is_subset_only(backend.port)) {
+                own.subset_only.insert((backend.port, backend.address));
+            }
+        }
+
         if own.is_mtls_automatic {
             export.mtls = last.mtls.clone();
-            let listed =
-                |backend: &LocalEndpoint| last.endpoint_list.as_ref()?.endpoints().get(&backend.id);
             let identity = |backend: &LocalEndpoint| {
                 Some((backend.address, listed(backend)?.class.identity.clone()?))
             };
@@ -179,6 +185,8 @@ fn list(own: &LocalExport, pods: &Pods, traits: Traits) -> Option<EndpointList> 
             ports: ports.iter().map(|(backend, _)| backend.port).collect(),
         };
 
+        let subset_only = ports.iter().filter(|(it, _)| own.is_subset_only(it));
+        class.set_subset_only(&subset_only.map(|(backend, _)| backend.port).collect());
         class.set_keeps_connections(
             traits.gateways_keep_connections
                 && ports

@@ -109,6 +109,9 @@ pub struct LocalExport {
     pub sidecars: BTreeMap<SocketAddr, SpiffeId>,
     /// Ready endpoints by subset, which clients of other clusters can select.
     pub subsets: BTreeMap<String, BTreeSet<SocketAddr>>,
+    /// The ports and endpoints to which the local routes send no ordinary request. Other clusters
+    /// reach them only through a subset.
+    pub subset_only: BTreeSet<(NonZeroU16, SocketAddr)>,
     /// Which clients of other clusters may connect to each port through the gateways. Without an
     /// entry, all of them.
     pub clients: BTreeMap<NonZeroU16, ClientRules>,
@@ -134,11 +137,17 @@ impl LocalExport {
             withheld_udp_backends: BTreeSet::new(),
             sidecars: BTreeMap::new(),
             subsets: BTreeMap::new(),
+            subset_only: BTreeSet::new(),
             clients: BTreeMap::new(),
             proxy_protocol: false,
             health_check: None,
             role: ExportRole::Automatic,
         }
+    }
+
+    /// Whether one of its backends is in [`Self::subset_only`].
+    pub fn is_subset_only(&self, backend: &LocalEndpoint) -> bool {
+        self.subset_only.contains(&(backend.port, backend.address))
     }
 }
 

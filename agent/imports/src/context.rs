@@ -13,7 +13,6 @@ use federation_model::{
 
 use super::{FailoverContext, PlanConfig};
 use crate::paths::{self, AddressesByPath, Weights};
-use crate::pod_access::AddressMode;
 use crate::vip_view::VipView;
 
 /// This cluster and what it knows of the others.
@@ -22,7 +21,8 @@ pub(crate) struct PlanContext {
     pub(crate) cluster: ClusterId,
     pub(crate) trust_domain: TrustDomain,
     pub(crate) vip_view: VipView,
-    pub(crate) address_mode: AddressMode,
+    /// See [`PodAccess::has_derived_services`](crate::pod_access::PodAccess::has_derived_services).
+    pub(crate) has_derived_services: bool,
     pub(crate) clusters: SharedMap<ClusterId, Cluster>,
     pub(crate) addresses: BTreeMap<ClusterId, AddressesByPath>,
     /// The local gateways, if Envoys and node proxies reach other clusters only through them.
@@ -53,7 +53,7 @@ impl PlanContext {
             cluster: config.cluster.clone(),
             trust_domain: config.trust_domain.clone(),
             vip_view: config.vip_view.clone(),
-            address_mode: config.pod_access.mode,
+            has_derived_services: config.pod_access.has_derived_services,
             clusters: view.clusters.clone(),
             addresses: paths::addresses(&view.clusters, &config.cluster, &config.paths),
             outbound_gateways: config
@@ -90,7 +90,7 @@ impl PlanContext {
         let same = self.cluster == before.cluster
             && self.trust_domain == before.trust_domain
             && self.vip_view == before.vip_view
-            && self.address_mode == before.address_mode
+            && self.has_derived_services == before.has_derived_services
             && self.outbound_gateways == before.outbound_gateways
             && self.is_disconnected == before.is_disconnected
             && self.revoked_for_envoys == before.revoked_for_envoys

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use agent_ir::dns::{DnsEndpoint, DnsKind, DnsPort, DnsService};
-use federation_model::{Endpoint, Export, ExportKind, UnixMillis};
+use federation_model::{Endpoint, Export, ExportKind, UnixMillis, Vip};
 
 use super::context::PlanContext;
+use super::pod_access::ServiceAccess;
 use super::service::VisibleService;
 
 /// `None` if the name does not exist: the service has no address yet, or is headless without a
@@ -14,11 +15,7 @@ use super::service::VisibleService;
 pub(crate) fn records(service: &VisibleService<'_>, context: &PlanContext) -> Option<DnsService> {
     let kind = match service.import.kind {
         ExportKind::ClusterSetIp => {
-            let vips = context.vip_view.addresses(service.vip()?);
-            let has_affinity = service.import.session_affinity.is_client_ip();
-            let addresses = service
-                .access
-                .addresses(context.address_mode, vips, has_affinity);
+            let addresses = import_addresses(service.vip()?, service.access, context);
             DnsKind::Vip((!addresses.is_empty()).then_some(addresses)?)
         }
         ExportKind::Headless => DnsKind::Headless(endpoints(service, context)?),
@@ -34,6 +31,15 @@ pub(crate) fn records(service: &VisibleService<'_>, context: &PlanContext) -> Op
         kind,
         ports: ports.collect(),
     })
+}
+
+/// Empty until a derived Service has its cluster IP: a pod would cache a VIP that leads nowhere.
+fn import_addresses(vip: &Vip, access: &ServiceAccess, context: &PlanContext) -> Vec<IpAddr> {
+    if context.has_derived_services {
+        access.addresses()
+    } else {
+        context.vip_view.addresses(vip)
+    }
 }
 
 /// Ready endpoints of the exporters that this cluster may connect to, in IP families that it uses.
@@ -99,7 +105,7 @@ fn addresses(
             let Some((vip, access)) = service.pod_vips.get(name) else {
                 return Vec::new();
             };
-            access.addresses(context.address_mode, context.vip_view.addresses(vip), false)
+            import_addresses(vip, access, context)
         }
         _ => Vec::from_iter(
             context

@@ -108,6 +108,7 @@ fn traits(own: &LocalExport, port: &ServicePort) -> TraitsByAddress {
                 .iter()
                 .flat_map(|class| &class.labels)
                 .map(Tag::of_label)
+                .chain(own.is_subset_only(backend).then_some(Tag::SUBSET_ONLY))
                 .collect(),
         }
     };

@@ -21,24 +21,12 @@ use federation_model::{ClusterId, IpFamily, ServiceId, SharedMap, Zone};
 /// Maximum length of a DNS label.
 const MAX_LABEL: usize = 63;
 
-/// Which address the name of an import resolves to.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum AddressMode {
-    /// The VIP, which is the same in all clusters.
-    #[default]
-    Vip,
-    /// The cluster IP of the derived Service.
-    ClusterIp {
-        /// Whether a VIP that pods can already use continues to work.
-        keep_vips: bool,
-    },
-}
-
 /// The settings of the cluster, and the state of its imports.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PodAccess {
-    /// Which address the name of an import resolves to.
-    pub mode: AddressMode,
+    /// Whether the agent writes derived Services. The name of an import then resolves to the
+    /// cluster IPs of its Service, and otherwise to its VIPs.
+    pub has_derived_services: bool,
     /// The imports that have a derived Service or a NetworkPolicy.
     pub services: SharedMap<ServiceId, ServiceAccess>,
     /// `None` if these pods ignore `trafficDistribution`.
@@ -58,30 +46,9 @@ pub struct ServiceAccess {
     pub local_path: LocalPath,
     /// The IP family of these pods, if clients connect directly and their Service has only one.
     pub only_family: Option<IpFamily>,
-    /// Which addresses clients cannot use.
-    pub withheld: Option<Withheld>,
-    /// Which clients may reach other clusters.
-    pub failover: FailoverClients,
-}
-
-/// The clients without a proxy that the policies of a local Service let fail over.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum FailoverClients {
-    #[default]
-    All,
-    /// The gateways decide by the address of the client.
-    Filtered,
-    /// The gateways cannot evaluate the network policies.
-    None,
-}
-
-/// Addresses of an import that clients cannot use.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Withheld {
-    /// Its derived Service has no VIPs. With them, a direct Service takes a node port.
-    Vips,
-    /// DNS does not return its cluster IPs yet.
-    ClusterIps,
+    /// Whether its local Service has a network policy that the gateways cannot evaluate, so that no
+    /// client may fail over under the name of that Service.
+    pub has_unevaluated_policy: bool,
 }
 
 /// The path from local clients without a proxy to the local pods of an import.
@@ -114,67 +81,16 @@ impl PodAccess {
             Some(self.clients.clone())
         }
     }
-
-    /// Only VIPs and gateways. The proxies of a release before 0.3 do not know cluster IPs, and its
-    /// leader does not revert direct Services.
-    #[must_use]
-    pub fn for_earlier_release(self) -> Self {
-        let withheld = Some(Withheld::ClusterIps);
-        let services = self
-            .services
-            .into_iter()
-            .map(|(id, ServiceAccess { cluster_ips, .. })| {
-                (
-                    id,
-                    ServiceAccess {
-                        cluster_ips,
-                        withheld,
-                        ..ServiceAccess::default()
-                    },
-                )
-            });
-
-        Self {
-            mode: AddressMode::Vip,
-            services: services.collect(),
-            gateway_zones: None,
-            ..self
-        }
-    }
 }
 
 impl ServiceAccess {
-    /// Session affinity and policies need the client's address, which kube-proxy replaces in
-    /// connections to a VIP.
-    pub fn needs_client_address(&self, has_affinity: bool) -> bool {
-        has_affinity
-            || self.local_path != LocalPath::Gateway
-            || self.failover == FailoverClients::Filtered
-    }
-
-    /// The addresses that clients get. Without a derived Service: the VIPs in a cluster that uses
-    /// them, and otherwise none.
-    pub fn addresses(
-        &self,
-        mode: AddressMode,
-        vips: Vec<IpAddr>,
-        has_affinity: bool,
-    ) -> Vec<IpAddr> {
-        let has_cluster_ips =
-            !self.cluster_ips.is_empty() && self.withheld != Some(Withheld::ClusterIps);
-
-        match mode {
-            AddressMode::Vip if !(self.needs_client_address(has_affinity) && has_cluster_ips) => {
-                vips
-            }
-            AddressMode::Vip | AddressMode::ClusterIp { .. } => {
-                let of_pods = self
-                    .cluster_ips
-                    .iter()
-                    .find(|address| Some(IpFamily::of(**address)) == self.only_family);
-                of_pods.map_or_else(|| self.cluster_ips.clone(), |address| vec![*address])
-            }
-        }
+    /// The cluster IPs that clients get.
+    pub fn addresses(&self) -> Vec<IpAddr> {
+        let of_pods = self
+            .cluster_ips
+            .iter()
+            .find(|address| Some(IpFamily::of(**address)) == self.only_family);
+        of_pods.map_or_else(|| self.cluster_ips.clone(), |address| vec![*address])
     }
 }
 

@@ -12,7 +12,7 @@ use federation_model::{ExportKind, ServiceId, UnixMillis};
 use super::context::PlanContext;
 use super::dns;
 use super::service::{ServiceInputs, VisibleService};
-use crate::pod_access::{self, AddressMode, DirectEndpoint, RemotePorts};
+use crate::pod_access::{self, DirectEndpoint, RemotePorts};
 use crate::{CapacityUse, exported_ports, imported_ports};
 
 /// What one service adds to the desired state.
@@ -59,7 +59,7 @@ impl ServicePlan {
         let remote = pod_access::remote_ports(&context.cluster, ports.clone());
 
         let direct = match service.import.kind {
-            ExportKind::Headless if context.address_mode == AddressMode::Vip => None,
+            ExportKind::Headless if !context.has_derived_services => None,
             ExportKind::Headless => dns.as_deref().and_then(pod_access::headless_endpoints),
             ExportKind::ClusterSetIp if !service.access.local_path.is_direct() => None,
             ExportKind::ClusterSetIp => Some(pod_access::preferred_pods(&context.cluster, ports)),

@@ -91,10 +91,10 @@ pub(crate) fn remote(
         return Vec::new();
     };
 
-    // A release before 0.3 rejects a server name with a tag.
-    let outbound_gateways = match (client, &cluster.connectivity) {
-        (Client::WorkloadProxy, Some(_)) if !paths.is_empty() => context.outbound_gateways.as_ref(),
-        _ => None,
+    let outbound_gateways = if client == Client::WorkloadProxy && !paths.is_empty() {
+        context.outbound_gateways.as_ref()
+    } else {
+        None
     };
 
     let by_path = match outbound_gateways {

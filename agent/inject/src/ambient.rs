@@ -1,6 +1,7 @@
 //! Which pods are in ambient mode, and the init container that holds them until their connections
 //! are redirected.
 
+pub mod denials;
 pub mod rules;
 
 use std::collections::BTreeMap;

@@ -15,7 +15,7 @@ use federation_model::TrustDomain;
 use serde_json::{Value, json};
 
 use crate::probes::Probe;
-use crate::scrape::ScrapeTarget;
+use crate::scrape::{self, ScrapeTarget};
 use crate::{ClientAddress, Settings, as_object, capture, object};
 
 /// The port of the readiness endpoint.
@@ -45,7 +45,8 @@ const ADMIN_PORT: u16 = 15_000;
 /// Files for the ConfigMap with the CA certificates. Envoy reloads a file only if another file
 /// refers to it.
 ///
-/// `watched_directory` is for the Envoys of releases before 0.3. An Envoy that polls ignores it.
+/// `watched_directory` is for running pods whose bootstrap, from a release before 0.3, does not
+/// poll these files. An Envoy that polls ignores it.
 pub fn secret_files() -> [(&'static str, String); 2] {
     let file = |name: &str, field: &str, value: Value| {
         let secret = json!({
@@ -74,6 +75,8 @@ pub struct Pod {
     pub has_status_port: bool,
     /// Its probes and hooks.
     pub probes: Vec<Probe>,
+    /// The secret that HTTP probes and hooks must send.
+    pub probe_secret: String,
     /// Where its application serves metrics.
     pub scrape_targets: Vec<ScrapeTarget>,
     /// The name of its application in traces, without the namespace. Empty if no label has it.
@@ -147,6 +150,14 @@ pub fn render(settings: &Settings, pod: &Pod) -> String {
         metadata.insert("isthmus_original_source".to_owned(), true.into());
     }
 
+    if !pod.scrape_targets.is_empty() {
+        let metadata = object(crate::object_value(&mut bootstrap, "node"), "metadata");
+        metadata.insert(
+            scrape::NODE_KEY.to_owned(),
+            scrape::to_text(&pod.scrape_targets).into(),
+        );
+    }
+
     if settings.telemetry {
         telemetry::enable(&mut bootstrap, &pod.application);
     }
@@ -167,7 +178,7 @@ fn static_listeners(settings: &Settings, pod: &Pod) -> Vec<Value> {
 
     let mut listeners = status::listeners(pod, settings.telemetry);
     listeners.push(with_loopback(metrics, METRICS_PORT));
-    listeners.extend(probes::listeners(&pod.probes));
+    listeners.extend(probes::listeners(&pod.probes, &pod.probe_secret));
     listeners
 }
 
@@ -180,7 +191,7 @@ fn static_clusters(settings: &Settings, pod: &Pod) -> Vec<Value> {
 
     let mut clusters = vec![agent_cluster(settings), admin];
 
-    let priority = capture::probe_priority(pod.client_address);
+    let priority = capture::TO_APPLICATION_AS_PROBE;
     let to_application =
         probes::clusters(&pod.probes).chain(metrics::clusters(&pod.scrape_targets));
     clusters.extend(to_application.map(|cluster| application::cluster(cluster, priority)));

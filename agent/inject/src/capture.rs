@@ -1,12 +1,15 @@
 //! The rules that redirect the TCP connections of a pod to its sidecar, for nftables.
 
+mod early_close;
+mod early_response;
+
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use agent_data_plane::sidecars::PortSet;
 use ipnet::IpNet;
 
-use crate::bootstrap::{METRICS_PORT, READY_PORT};
+use crate::bootstrap::{METRICS_PORT, READY_PORT, STATUS_PORT};
 use crate::client_address::{CLIENTS, ClientAddress, DROP_UNTRANSLATED, PROBES, swap_chains};
 use crate::options::PodOptions;
 use crate::probes::{FIRST_PORT, MAX_PROBES};
@@ -19,38 +22,18 @@ const INBOUND_PORT: u16 = 15_006;
 /// itself forever. No socket can listen here. An application on another port would get them without
 /// mTLS and policies.
 const CLOSED_PORT: u16 = 0;
-/// The address of its listener that detects HTTP a second time, with the same port.
-const LATE_DETECTION: &str = "127.0.0.6";
-/// Connections to this port reach the readiness endpoint, but only with these rules.
-const STARTED_PORT: u16 = 15_020;
-/// The same for the rules that change the address of clients. A capture DaemonSet of an earlier
-/// release does not write those, and the pod must not start without them.
-const STARTED_WITH_NAT_PORT: u16 = 15_019;
+/// The port of the sidecar's startup probe. Connections to it reach the readiness endpoint, but
+/// only with these rules.
+pub(crate) const STARTED_PORT: u16 = 15_019;
 /// `SO_PRIORITY` of the sidecar's connections to the application.
-pub(crate) const TO_APPLICATION: u8 = 6;
-/// `SO_PRIORITY` of its probes and scrapes, if they have their own source address.
-const TO_APPLICATION_AS_PROBE: u8 = 5;
+const TO_APPLICATION: u8 = 6;
+/// `SO_PRIORITY` of its probes and scrapes, which have their own source address.
+pub(crate) const TO_APPLICATION_AS_PROBE: u8 = 5;
 /// The ports that a sidecar serves itself to any client, without mTLS. Those of probes are only for
 /// the kubelet.
-pub const PLAINTEXT_PORTS: [u16; 3] = [STARTED_PORT, READY_PORT, METRICS_PORT];
+pub const PLAINTEXT_PORTS: [u16; 3] = [STATUS_PORT, READY_PORT, METRICS_PORT];
 /// Cloud providers serve credentials of the node or pod here. Their clients do not expect a proxy.
 const METADATA_SERVICE: &str = "169.254.169.254/32";
-
-/// The port of the sidecar's startup probe.
-pub(crate) fn started_port(client_address: ClientAddress) -> u16 {
-    match client_address {
-        ClientAddress::Pod => STARTED_PORT,
-        ClientAddress::Original | ClientAddress::Fixed => STARTED_WITH_NAT_PORT,
-    }
-}
-
-/// `SO_PRIORITY` of the sidecar's probes and scrapes.
-pub(crate) fn probe_priority(client_address: ClientAddress) -> u8 {
-    match client_address {
-        ClientAddress::Pod => TO_APPLICATION,
-        ClientAddress::Original | ClientAddress::Fixed => TO_APPLICATION_AS_PROBE,
-    }
-}
 
 /// The input of `nft` for an Envoy that runs as the user `uid`. It replaces the rules of an earlier
 /// run in one transaction.
@@ -58,51 +41,39 @@ pub(crate) fn probe_priority(client_address: ClientAddress) -> u8 {
 /// A Service can select the pod that connects to it. Envoy then connects to its own pod with mTLS,
 /// so that connection is redirected to the inbound listener. The priority tells it from Envoy's
 /// connections to the application.
-///
-/// Envoy discards a connection with its data if the client's FIN arrives during protocol detection.
-/// So a FIN is dropped until Envoy has sent data, or for a second. The client retransmits it. The
-/// second detection waits longer, so there that time begins again with each segment of data.
 pub fn rules(options: &PodOptions, uid: u32) -> String {
+    let client_address = options.client_address.unwrap_or_default();
+    table(options, uid, &source_chains(client_address, uid))
+}
+
+/// The same without a change of the clients' address, for the pods that release 0.5 or earlier has
+/// injected with the client address `pod`.
+pub(crate) fn rules_without_source_chains(options: &PodOptions, uid: u32) -> String {
+    table(options, uid, "")
+}
+
+fn table(options: &PodOptions, uid: u32, source_chains: &str) -> String {
     let probes = format!("{FIRST_PORT}-{}", FIRST_PORT + MAX_PROBES - 1);
     let own_ports = [METRICS_PORT.to_string(), READY_PORT.to_string(), probes];
     let inbound = except("tcp dport", own_ports.iter()) + &inbound_exceptions(options);
     let outbound = outbound_exceptions(options);
-
-    let client_address = options.client_address.unwrap_or_default();
-    let started_ports = one_of([STARTED_PORT, started_port(client_address)]);
-    let priorities =
-        one_of([TO_APPLICATION, probe_priority(client_address)].map(|it| format!("0:{it}")));
-    let optional_chains =
-        source_chains(client_address, uid) + &closed_ports_chain(&options.refused_when_closed);
+    let closed_ports = closed_ports_chain(&options.refused_when_closed);
+    let early_close = early_close::chains(uid);
+    let early_response = early_response::chains();
 
     format!(
         "add table inet isthmus
 delete table inet isthmus
 table inet isthmus {{
-  set undetected {{
-    type inet_service; flags dynamic, timeout; timeout 1s
-  }}
-  chain from_client {{
-    type filter hook input priority 0
-    meta l4proto tcp ct state invalid drop
-    tcp dport != {{ {INBOUND_PORT}, {OUTBOUND_PORT} }} return
-    tcp flags syn update @undetected {{ tcp sport }}
-    ip daddr {LATE_DETECTION} tcp flags & (psh | fin) == psh update @undetected {{ tcp sport }}
-    tcp flags fin tcp sport @undetected drop
-  }}
-  chain to_client {{
-    type filter hook output priority 0
-    tcp sport {{ {INBOUND_PORT}, {OUTBOUND_PORT} }} tcp flags & (psh | fin) != 0 delete @undetected {{ tcp dport }}
-  }}
-  chain inbound {{
+{early_close}{early_response}  chain inbound {{
     type nat hook prerouting priority -100
     tcp dport {{ {OUTBOUND_PORT}, {INBOUND_PORT} }} redirect to :{CLOSED_PORT}
-    tcp dport {started_ports} redirect to :{READY_PORT}
+    tcp dport {{ {STATUS_PORT}, {STARTED_PORT} }} redirect to :{READY_PORT}
 {inbound}    meta l4proto tcp redirect to :{INBOUND_PORT}
   }}
   chain outbound {{
     type nat hook output priority -100
-    meta skuid {uid} meta priority {priorities} return
+    meta skuid {uid} meta priority {{ 0:{TO_APPLICATION}, 0:{TO_APPLICATION_AS_PROBE} }} return
     meta skuid {uid} tcp dport {{ {READY_PORT}, {METRICS_PORT} }} return
     meta skuid {uid} oifname \"lo\" ip daddr != 127.0.0.0/8 meta l4proto tcp redirect to :{INBOUND_PORT}
     meta skuid {uid} oifname \"lo\" ip6 daddr != ::1 meta l4proto tcp redirect to :{INBOUND_PORT}
@@ -110,18 +81,9 @@ table inet isthmus {{
     oifname \"lo\" return
 {outbound}    meta l4proto tcp redirect to :{OUTBOUND_PORT}
   }}
-{optional_chains}}}
+{source_chains}{closed_ports}}}
 "
     )
-}
-
-/// Matches either value.
-fn one_of<T: Display + PartialEq>([first, second]: [T; 2]) -> String {
-    if first == second {
-        first.to_string()
-    } else {
-        format!("{{ {first}, {second} }}")
-    }
 }
 
 /// The chains that change the source of Envoy's connections to the application. With the original
@@ -132,7 +94,6 @@ fn source_chains(client_address: ClientAddress, uid: u32) -> String {
     let swap = match client_address {
         ClientAddress::Original => swap_chains(&clients),
         ClientAddress::Fixed => String::new(),
-        ClientAddress::Pod => return String::new(),
     };
 
     format!(

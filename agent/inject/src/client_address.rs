@@ -8,17 +8,17 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use serde::{Deserialize, Serialize};
 
-/// What the application sees as the address of its clients.
+/// What the application sees as the address of its clients. It is never the pod's own address,
+/// because the application would take its clients for local processes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ClientAddress {
     /// The address from which the connection has reached the pod.
     Original,
-    /// One address for all clients, which is on no interface of the pod.
-    Fixed,
-    /// The pod's own address. Applications can take their clients for local processes.
+    /// One address for all clients, which is on no interface of the pod. It is the default of
+    /// sidecars.
     #[default]
-    Pod,
+    Fixed,
 }
 
 /// An address for each IP family that no host has, and its name in the pod's hosts file.
@@ -44,7 +44,7 @@ pub(crate) const DROP_UNTRANSLATED: &str = "  chain untranslated {
 ";
 
 impl ClientAddress {
-    const ALL: [Self; 3] = [Self::Original, Self::Fixed, Self::Pod];
+    const ALL: [Self; 2] = [Self::Original, Self::Fixed];
 
     /// Reads the value of an annotation.
     pub(crate) fn parse(text: &str) -> Option<Self> {
@@ -56,7 +56,6 @@ impl ClientAddress {
         match self {
             Self::Original => "original",
             Self::Fixed => "fixed",
-            Self::Pod => "pod",
         }
     }
 }

@@ -47,7 +47,7 @@ pub(crate) fn proxy(settings: &Settings, options: &PodOptions, pod: &bootstrap::
     let started_port = if is_gateway {
         bootstrap::READY_PORT
     } else {
-        capture::started_port(pod.client_address)
+        capture::STARTED_PORT
     };
 
     let resources = if is_gateway {

@@ -70,11 +70,11 @@ pub struct Settings {
     #[serde(default)]
     pub pull_secrets: Vec<String>,
     /// CPU and memory of sidecars without annotations.
-    #[serde(default)]
+    #[serde(default, with = "resources::published")]
     pub resources: DefaultResources,
     /// What the applications of pods without an annotation see as the address of their clients.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub client_address: Option<ClientAddress>,
+    #[serde(default)]
+    pub client_address: ClientAddress,
     /// Whether proxies report the standard metrics, and follow Telemetry resources.
     #[serde(default)]
     pub telemetry: bool,
@@ -84,6 +84,11 @@ pub struct Settings {
     /// The user of the added containers. Only this field depends on the namespace.
     #[serde(skip)]
     pub user: ProxyUser,
+    /// Makes the secret of the probes unknown to a reader of the original manifest. It differs for
+    /// each pod, or for each cluster after `isthmus inject`, whose result must not change with each
+    /// run.
+    #[serde(skip)]
+    pub salt: String,
 }
 
 impl Settings {
@@ -188,20 +193,21 @@ pub fn inject(pod: &mut Value, settings: &Settings) -> Result<(), NotInjected> {
     };
 
     // A capture DaemonSet reads the default of the cluster from the annotation.
-    options.client_address = options.client_address.or(settings.client_address);
-    if let Some(address) = options.client_address {
-        translated.insert(
-            options::CLIENT_ADDRESS.to_owned(),
-            address.as_str().to_owned(),
-        );
-    }
+    let client_address = options.client_address.unwrap_or(settings.client_address);
+    options.client_address = Some(client_address);
+    translated.insert(
+        options::CLIENT_ADDRESS.to_owned(),
+        client_address.as_str().to_owned(),
+    );
 
+    let probe_secret = probes::secret(pod, &settings.salt);
     let for_bootstrap = bootstrap::Pod {
-        client_address: options.client_address.unwrap_or_default(),
+        client_address,
         is_gateway: false,
         has_status_port,
         application: WorkloadInfo::new("", "", &texts(pod, "labels")).canonical_service,
-        probes: probes::redirect(pod),
+        probes: probes::redirect(pod, &probe_secret),
+        probe_secret,
         scrape_targets: scrape_targets.unwrap_or_default(),
     };
 
@@ -243,10 +249,8 @@ fn add_containers(
 
     add_volumes(spec, settings, options);
 
-    if for_bootstrap.client_address != ClientAddress::Pod {
-        let sources = [client_address::CLIENTS, client_address::PROBES];
-        array(spec, "hostAliases").extend(sources.into_iter().flat_map(FixedSource::host_aliases));
-    }
+    let sources = [client_address::CLIENTS, client_address::PROBES];
+    array(spec, "hostAliases").extend(sources.into_iter().flat_map(FixedSource::host_aliases));
 }
 
 fn add_metadata(

@@ -2,7 +2,8 @@
 
 use serde_json::Value;
 
-use crate::options::{InvalidAnnotation, PodOptions};
+use crate::bootstrap::STATUS_PORT;
+use crate::options::{Annotations, InvalidAnnotation, PodOptions};
 use crate::{ProxyUser, capture, containers, field, texts};
 
 /// The rules that a pod waits for; `None` if it does not wait.
@@ -36,24 +37,30 @@ pub fn awaited_rules(pod: &Value) -> Option<Result<String, InvalidAnnotation>> {
         .find(named(containers::PROXY))
         .is_some_and(|status| field(status, &["started"]) == Some(&Value::Bool(true)));
 
-    // Unlike annotations, the user of a container cannot change.
-    let uid = containers()
-        .find(named(containers::PROXY))
-        .and_then(|proxy| {
-            u32::try_from(field(proxy, &["securityContext", "runAsUser"])?.as_u64()?)
-                .ok()
-                .filter(|uid| *uid != 0)
-        });
-
-    let uid = uid.unwrap_or_else(|| ProxyUser::default().uid);
-    if expects_node && !on_host && !has_ended && !started {
-        Some(
-            PodOptions::parse(&texts(pod, "annotations"))
-                .map(|options| capture::rules(&options, uid)),
-        )
-    } else {
-        None
+    if !expects_node || on_host || has_ended || started {
+        return None;
     }
+
+    let proxy = containers().find(named(containers::PROXY))?;
+    Some(rules_for(proxy, &texts(pod, "annotations")))
+}
+
+/// Unlike annotations, the user and the probes of the container `proxy` cannot change.
+fn rules_for(proxy: &Value, annotations: &Annotations) -> Result<String, InvalidAnnotation> {
+    let uid = field(proxy, &["securityContext", "runAsUser"])
+        .and_then(|uid| u32::try_from(uid.as_u64()?).ok())
+        .filter(|uid| *uid != 0)
+        .unwrap_or_else(|| ProxyUser::default().uid);
+
+    // Only a pod that was injected with the client address `pod` has this startup probe. It lacks
+    // the host aliases for other addresses, so it keeps its rules when its sandbox restarts.
+    let started_port = field(proxy, &["startupProbe", "httpGet", "port"]).and_then(Value::as_u64);
+    if started_port == Some(u64::from(STATUS_PORT)) {
+        let options = PodOptions::parse_existing(annotations)?;
+        return Ok(capture::rules_without_source_chains(&options, uid));
+    }
+
+    Ok(capture::rules(&PodOptions::parse(annotations)?, uid))
 }
 
 #[cfg(test)]
@@ -90,5 +97,23 @@ mod tests {
         ));
         assert!(!waits(&["migrate"], false, Value::Null));
         assert!(!waits(&["isthmus-proxy"], true, Value::Null));
+    }
+
+    #[test]
+    fn pod_that_was_injected_with_its_own_address_keeps_its_rules() {
+        let proxy =
+            json!({ "name": "isthmus-proxy", "startupProbe": { "httpGet": { "port": 15_020 } } });
+        let annotated = json!({ "isthmus.dev/client-address": "pod" });
+
+        for annotations in [json!({}), annotated] {
+            let pod = json!({ "metadata": { "annotations": annotations }, "spec": { "initContainers": [proxy] } });
+            let rules = awaited_rules(&pod).unwrap().unwrap();
+
+            assert!(!rules.contains("snat"), "{rules}");
+            assert!(
+                rules.contains("{ 15020, 15019 } redirect to :15021"),
+                "{rules}"
+            );
+        }
     }
 }

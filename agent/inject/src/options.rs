@@ -22,7 +22,7 @@ pub const INCLUDE_OUTBOUND_IPS: &str = "isthmus.dev/include-outbound-ips";
 pub const EXCLUDE_INBOUND_PORTS: &str = "isthmus.dev/exclude-inbound-ports";
 /// Only incoming connections to these ports are redirected.
 pub const INCLUDE_INBOUND_PORTS: &str = "isthmus.dev/include-inbound-ports";
-/// The address that the application sees for its clients: `original`, `fixed` or `pod`.
+/// The address that the application sees for its clients: `fixed` or `original`.
 pub const CLIENT_ADDRESS: &str = "isthmus.dev/client-address";
 /// Incoming connections to these ports of a pod with a sidecar are refused while the application
 /// does not listen. The kernel needs the nftables module `socket`.
@@ -118,6 +118,19 @@ impl PodOptions {
             ..Self::default()
         })
     }
+
+    /// The same for a pod that exists already. Release 0.5 has admitted pods with the client
+    /// address `pod`. That value counts as absent, so that their other options stay in force.
+    ///
+    /// # Errors
+    /// With the first invalid value.
+    pub fn parse_existing(annotations: &Annotations) -> Result<Self, InvalidAnnotation> {
+        let mut annotations = annotations.clone();
+        annotations.retain(|name, value| {
+            name != CLIENT_ADDRESS || !value.trim().eq_ignore_ascii_case("pod")
+        });
+        Self::parse(&annotations)
+    }
 }
 
 /// The ports whose incoming connections are redirected.
@@ -140,8 +153,7 @@ pub fn inbound_ports(annotations: &Annotations) -> Result<PortSet, InvalidAnnota
 
 fn client_address(annotations: &Annotations) -> Result<Option<ClientAddress>, InvalidAnnotation> {
     let parse = |text: &String| {
-        ClientAddress::parse(text)
-            .ok_or_else(|| invalid(CLIENT_ADDRESS, text, "original, fixed or pod"))
+        ClientAddress::parse(text).ok_or_else(|| invalid(CLIENT_ADDRESS, text, "fixed or original"))
     };
     annotations.get(CLIENT_ADDRESS).map(parse).transpose()
 }

@@ -1,17 +1,25 @@
 //! Probes and hooks over the network. Kubelets have no certificate, so they would fail where mTLS
 //! is required; and a probe that only connects would reach the sidecar, even if the application is
 //! down. Envoy therefore has a listener for each of them, which forwards nothing else.
+//!
+//! An HTTP request can have effects, such as those of a `preStop` hook. So it needs a secret from
+//! the pod's spec. The address of the kubelet cannot replace that: it differs with each CNI, and
+//! other clients get it through NAT.
 
 use k8s_openapi::api::core::v1::HTTPGetAction;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::{Map, Value, json};
+use sha2::{Digest, Sha256};
 
-use crate::{as_object, field};
+use crate::{array, as_object, field};
 
 /// The listeners use this port and the following ones.
 pub const FIRST_PORT: u16 = 15_100;
 /// Maximum number of listeners. Further probes stay as they are.
 pub const MAX_PROBES: u16 = 100;
+
+/// The header with the [`secret`].
+pub(crate) const SECRET_HEADER: &str = "isthmus-probe";
 
 /// What Envoy forwards for one or more probes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,9 +49,15 @@ pub enum Check {
     },
 }
 
+/// The secret of the HTTP probes and hooks, which only a reader of the pod can know.
+pub(crate) fn secret(pod: &Value, salt: &str) -> String {
+    let hash = Sha256::digest(format!("{salt}{pod}"));
+    hex::encode(hash.get(..16).unwrap_or_default())
+}
+
 /// Redirects the probes and hooks of all containers to Envoy. The index in the result determines
 /// the port.
-pub(crate) fn redirect(pod: &mut Value) -> Vec<Probe> {
+pub(crate) fn redirect(pod: &mut Value, secret: &str) -> Vec<Probe> {
     let mut probes = Vec::new();
     for list in ["initContainers", "containers"] {
         let containers = pod
@@ -62,7 +76,7 @@ pub(crate) fn redirect(pod: &mut Value) -> Vec<Probe> {
 
             for handler in handlers {
                 if let Some(Value::Object(handler)) = container.pointer_mut(handler) {
-                    redirect_one(handler, &ports, &mut probes);
+                    redirect_one(handler, &ports, secret, &mut probes);
                 }
             }
         }
@@ -71,7 +85,12 @@ pub(crate) fn redirect(pod: &mut Value) -> Vec<Probe> {
     probes
 }
 
-fn redirect_one(handler: &mut Map<String, Value>, ports: &Value, probes: &mut Vec<Probe>) {
+fn redirect_one(
+    handler: &mut Map<String, Value>,
+    ports: &Value,
+    secret: &str,
+    probes: &mut Vec<Probe>,
+) {
     let kinds = ["httpGet", "tcpSocket", "grpc"];
     let Some((kind, action)) = kinds
         .iter()
@@ -130,6 +149,9 @@ fn redirect_one(handler: &mut Map<String, Value>, ports: &Value, probes: &mut Ve
     } else if let Some(action) = handler.get_mut(kind).map(as_object) {
         action.insert("port".to_owned(), port.into());
         action.remove("scheme");
+        if matches!(probe.check, Check::Http { .. }) {
+            array(action, "httpHeaders").push(json!({ "name": SECRET_HEADER, "value": secret }));
+        }
     }
 
     if index == probes.len() {

@@ -12,6 +12,8 @@ use crate::options::{PodOptions, amount};
 /// The name of a resource with its request and its limit.
 pub(crate) type Requirement<'a> = (&'static str, &'a str, &'a str);
 
+/// The CPU request of a sidecar. With less, requests can time out on a busy node.
+const SIDECAR_CPU: &str = "50m";
 /// The CPU request of a gateway. Its Envoy is alone in its pod, so this is all its share of a busy
 /// node.
 const GATEWAY_CPU: &str = "100m";
@@ -20,14 +22,11 @@ const GATEWAY_CPU: &str = "100m";
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct DefaultResources {
-    /// What a sidecar needs. Default: 10m and 48Mi. `cpu` also replaces the default of gateways,
+    /// What a sidecar needs. Default: 50m and 48Mi. `cpu` also replaces the default of gateways,
     /// 100m.
     pub requests: Quantities,
     /// What a sidecar gets at most. Default: 2 and 512Mi.
     pub limits: Quantities,
-    /// Replaces the default CPU request of sidecars, but not of gateways.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    default_cpu: Option<Quantity>,
 }
 
 /// Amounts of CPU and memory.
@@ -63,7 +62,7 @@ impl TryFrom<Value> for Quantity {
 impl DefaultResources {
     /// The requirements of a sidecar: those of its pod, then these, then the built-in ones.
     pub(crate) fn of_sidecar(&self, options: &PodOptions) -> ResourceRequirements {
-        self.resolve(text(&self.default_cpu).unwrap_or("10m"), options)
+        self.resolve(SIDECAR_CPU, options)
     }
 
     /// The same for a gateway. Of the settings for `sidecars`, only the CPU request applies,
@@ -74,9 +73,7 @@ impl DefaultResources {
     }
 
     fn resolve(&self, cpu_request: &str, options: &PodOptions) -> ResourceRequirements {
-        let Self {
-            requests, limits, ..
-        } = self;
+        let Self { requests, limits } = self;
         let cpu = replace(("cpu", "0", "2"), Some(cpu_request), None);
         let defaults = [
             replace(cpu, text(&requests.cpu), text(&limits.cpu)),
@@ -96,6 +93,43 @@ impl DefaultResources {
                 limit.map(String::as_str),
             )
         }))
+    }
+}
+
+/// [`DefaultResources`] in the file for `isthmus inject`. Release 0.5 writes the further key
+/// `default_cpu` there, and requests only 10m without it.
+pub(crate) mod published {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use super::{DefaultResources, Quantities, SIDECAR_CPU};
+
+    #[derive(Default, Serialize, Deserialize)]
+    #[serde(default)]
+    struct Published {
+        requests: Quantities,
+        limits: Quantities,
+        default_cpu: String,
+    }
+
+    pub(crate) fn serialize<S: Serializer>(
+        resources: &DefaultResources,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
+        let published = Published {
+            requests: resources.requests.clone(),
+            limits: resources.limits.clone(),
+            default_cpu: SIDECAR_CPU.to_owned(),
+        };
+        published.serialize(serializer)
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<DefaultResources, D::Error> {
+        let Published {
+            requests, limits, ..
+        } = Published::deserialize(deserializer)?;
+        Ok(DefaultResources { requests, limits })
     }
 }
 

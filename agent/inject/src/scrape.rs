@@ -1,12 +1,17 @@
 //! Points the Prometheus annotations of a pod at its proxy, which adds the metrics of the
 //! application to its own. Prometheus has no certificate, so it could not reach the application
-//! where mTLS is required.
+//! where mTLS is required. AuthorizationPolicies still decide who gets these metrics.
 
 use crate::bootstrap::{METRICS_PORT, READY_PORT};
 use crate::options::{Annotations, MERGE_METRICS};
 
 /// The path of the merged metrics.
 pub const PATH: &str = "/metrics";
+/// The key of the node metadata that tells the agent the targets.
+pub const NODE_KEY: &str = "isthmus_scrape_targets";
+/// The filter that decides whether a client gets the metrics of the application. The agent sends
+/// its rules.
+pub const ACCESS_FILTER: &str = "metrics_access";
 /// Maximum number of targets in a pod.
 const MAX_TARGETS: usize = 8;
 
@@ -17,12 +22,31 @@ const PATH_KEY: &str = "prometheus.io/path";
 const TARGETS_KEY: &str = "prometheus.istio.io/scrape-targets";
 
 /// Where the application serves metrics.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ScrapeTarget {
     /// A port of the pod.
     pub port: u16,
     /// The path, with its query.
     pub path: String,
+}
+
+/// The value of [`NODE_KEY`], such as `8080:/metrics 9100:/metrics`. Kubernetes would expand a
+/// `$(NAME)` in it, so a dollar sign is doubled.
+pub(crate) fn to_text(targets: &[ScrapeTarget]) -> String {
+    let entries = targets.iter().map(|it| format!("{}:{}", it.port, it.path));
+    entries.collect::<Vec<_>>().join(" ").replace('$', "$$")
+}
+
+/// Reads the value of [`NODE_KEY`]. `None` if it is invalid.
+pub fn from_text(text: &str) -> Option<Vec<ScrapeTarget>> {
+    let entries = text.split(' ').take(MAX_TARGETS);
+    entries
+        .map(|entry| {
+            entry
+                .split_once(':')
+                .and_then(|(port, path)| target(port, path))
+        })
+        .collect()
 }
 
 /// The annotations that make Prometheus scrape the proxy.

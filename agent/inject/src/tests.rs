@@ -19,9 +19,10 @@ pub(crate) fn settings() -> Settings {
         telemetry: false,
         pull_secrets: Vec::new(),
         resources: Default::default(),
-        client_address: None,
+        client_address: ClientAddress::default(),
         version: None,
         user: ProxyUser::default(),
+        salt: String::new(),
     }
 }
 
@@ -172,13 +173,14 @@ fn annotations_of_istio_mean_the_same_as_ours() {
 
 #[test]
 fn bootstrap_configuration() {
-    let probes = probes::redirect(&mut pod());
+    let probes = probes::redirect(&mut pod(), "secret");
     assert_eq!(probes.len(), 4, "equal probes share a listener");
 
     let bootstrap: Value = serde_json::from_str(&bootstrap::render(
         &settings(),
         &bootstrap::Pod {
             probes,
+            probe_secret: "secret".to_owned(),
             ..bootstrap::Pod::default()
         },
     ))
@@ -220,6 +222,11 @@ fn unsuitable_pods_stay_unchanged_and_say_why() {
             "/metadata/annotations/isthmus.dev~1proxy-memory",
             json!("much"),
             "\"much\" is not a quantity",
+        ),
+        (
+            "/metadata/annotations/isthmus.dev~1client-address",
+            json!("pod"),
+            "\"pod\" is not fixed or original",
         ),
     ];
 
@@ -363,30 +370,31 @@ fn ambient_pod_reserves_no_more_cpu_than_its_application() {
 #[test]
 fn annotations_precede_the_client_address_of_the_cluster() {
     let tproxy = ("sidecar.istio.io/interceptionMode", "TPROXY");
-    let own = (options::CLIENT_ADDRESS, "pod");
+    let own = (options::CLIENT_ADDRESS, "fixed");
     let settings = Settings {
-        client_address: Some(ClientAddress::Fixed),
         istio_annotations: true,
         capture_image: None,
         ..settings()
     };
 
-    for (annotations, has_nat, is_swapped) in [
-        (vec![], true, false),
-        (vec![tproxy], true, true),
-        (vec![tproxy, own], false, false),
+    for (of_cluster, annotations, is_swapped) in [
+        (ClientAddress::Fixed, vec![], false),
+        (ClientAddress::Original, vec![], true),
+        (ClientAddress::Original, vec![own], false),
+        (ClientAddress::Fixed, vec![tproxy], true),
+        (ClientAddress::Fixed, vec![tproxy, own], false),
     ] {
+        let settings = Settings {
+            client_address: of_cluster,
+            ..settings.clone()
+        };
         let annotations: std::collections::BTreeMap<_, _> = annotations.into_iter().collect();
         let mut pod = json!({ "metadata": { "annotations": annotations }, "spec": { "containers": [{ "name": "app" }] } });
         inject(&mut pod, &settings).unwrap();
 
         let rules = node_capture::awaited_rules(&pod).unwrap().unwrap();
-        assert_eq!(
-            rules.contains("snat ip to 169.254.15.6"),
-            has_nat,
-            "{rules}"
-        );
-        assert_eq!(pod["spec"]["hostAliases"].is_array(), has_nat);
+        assert!(rules.contains("snat ip to 169.254.15.6"), "{rules}");
+        assert!(pod["spec"]["hostAliases"].is_array());
         assert_eq!(rules.contains("swap_source"), is_swapped, "{rules}");
         assert_eq!(
             pod.to_string().contains("isthmus_original_source"),
@@ -396,9 +404,39 @@ fn annotations_precede_the_client_address_of_the_cluster() {
 }
 
 #[test]
-fn default_cpu_of_sidecars_leaves_that_of_gateways() {
-    let configured: DefaultResources =
-        serde_json::from_value(json!({ "default_cpu": "50m" })).unwrap();
+fn client_address_pod_rejects_a_new_ambient_pod_and_is_ignored_in_a_running_one() {
+    let annotations =
+        json!({ "isthmus.dev/client-address": "pod", "isthmus.dev/exclude-outbound-ports": "22" });
+    let mut pod =
+        json!({ "metadata": { "annotations": annotations }, "spec": { "containers": [] } });
+
+    let error = ambient::add_wait_container(&mut pod, "isthmus", &settings()).unwrap_err();
+    assert!(error.rejects_pod(), "{error}");
+
+    let options = PodOptions::parse_existing(&texts(&pod, "annotations")).unwrap();
+    assert_eq!(options.client_address, None);
+    assert!(options.exclude_outbound_ports.contains(&22));
+}
+
+#[test]
+fn published_settings_have_the_keys_that_the_previous_release_needs() {
+    let mut published = serde_json::to_value(settings()).unwrap();
+    assert_eq!(published["client_address"], "fixed");
+    assert_eq!(published["resources"]["default_cpu"], "50m");
+    assert_eq!(Settings::deserialize(&published).unwrap(), settings());
+
+    as_object(&mut published).remove("client_address");
+    object(&mut published, "resources").remove("default_cpu");
+    assert_eq!(Settings::deserialize(&published).unwrap(), settings());
+
+    published["client_address"] = json!("pod");
+    let error = Settings::deserialize(&published).unwrap_err().to_string();
+    assert!(error.contains("`original` or `fixed`"), "{error}");
+}
+
+#[test]
+fn sidecars_request_less_cpu_than_gateways() {
+    let configured = DefaultResources::default();
     let options = PodOptions::default();
     let all = [
         configured.of_sidecar(&options),

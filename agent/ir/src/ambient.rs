@@ -63,6 +63,15 @@ impl Ir {
         Some((pod, pod.network.as_ref()?.machine.as_ref()?))
     }
 
+    /// Whether the node of a pod has a node proxy.
+    pub fn has_node_proxy(&self, pod: &Workload) -> bool {
+        let Some(network) = &pod.network else {
+            return false;
+        };
+        let mut nodes = self.nodes.values();
+        nodes.any(|node| node.pods.contains_key(&network.uid))
+    }
+
     /// The ambient pods (`namespace/name`) without the init container that waits for the rules.
     pub fn ambient_pods_without_wait(&self) -> BTreeSet<String> {
         let pods = self.nodes.values().flat_map(|node| node.pods.values());

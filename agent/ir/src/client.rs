@@ -143,6 +143,17 @@ impl Ir {
         self.scoped.0.rules == other.scoped.0.rules
     }
 
+    /// Whether the node proxy of a pod closes its connections to unknown destinations. A virtual
+    /// machine runs more than its workload, so it keeps its access.
+    pub fn confines_ambient_pod(&self, pod: &Workload) -> bool {
+        let tables = &self.scoped.0;
+        let behavior = tables.sidecars.semantics.routes();
+
+        tables.outbound == OutboundTrafficPolicy::RegistryOnly
+            && !behavior.exempts_ambient_from_registry
+            && !pod.is_machine()
+    }
+
     /// The backend of an authorizer or a collector. An operator configures these, so the rules of
     /// single clients do not apply.
     pub fn provider_backend(&self, id: &BackendId) -> Option<&Arc<Backend>> {

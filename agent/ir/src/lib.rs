@@ -22,6 +22,7 @@ mod locality;
 pub mod memo;
 mod policies;
 mod proxy;
+mod required_routes;
 mod routes;
 pub mod waypoint;
 mod workload;
@@ -50,6 +51,7 @@ pub use ingress::{GatewayMembers, IngressGateway, RouteProtocol};
 pub use locality::{ClusterLocality, LocalityOrder, Topology, TopologyHints};
 pub use policies::{Policies, PolicySets, WorkloadClass};
 pub use proxy::{Proxy, Role};
+pub use required_routes::AmbientRouting;
 pub use routes::{RouteTable, Routes};
 pub use workload::{
     DataPlaneMode, TargetPorts, Workload, Workloads, WorkloadsByAddress, WorkloadsByKey,

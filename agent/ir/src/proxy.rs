@@ -9,7 +9,7 @@ use agent_data_plane::workload_info::WorkloadInfo;
 use agent_policy::envoy_filter::Patch;
 use agent_policy::telemetry::{Mode, Signals};
 use agent_policy::{Client, ConnectionChecks, GatewayTarget};
-use federation_model::Namespace;
+use federation_model::{AppProtocol, Namespace};
 
 use crate::waypoint::Waypoint;
 use crate::{ClientView, GatewayMembers, IngressGateway, Ir, TargetPorts, Workload, WorkloadClass};
@@ -112,8 +112,36 @@ impl Ir {
             trust: Arc::clone(self.trust()),
             exports: Arc::new(exports),
             mtls_required: workload.mtls_required.clone(),
+            http_required: self.http_required(workload),
             policies: self.policies.get(&workload.class()),
         }
+    }
+
+    /// The ports of a workload that accept only HTTP: with a RequestAuthentication or a
+    /// RateLimitPolicy, all that are not declared as TCP.
+    fn http_required(&self, workload: &Workload) -> PortSet {
+        let policies = self.policies.get(&workload.class());
+        if !workload.mode.has_proxy() || policies.http_policy().is_none() {
+            return PortSet::default();
+        }
+
+        let protocols = self.declared_protocols(workload).into_iter();
+        let tcp = protocols.filter(|(_, app)| *app == AppProtocol::Tcp);
+        PortSet {
+            by_default: true,
+            exceptions: tcp.map(|(port, _)| port).collect(),
+        }
+    }
+
+    /// The protocols of the ports of a workload. Its Sidecar resource overrides the Services.
+    fn declared_protocols(&self, workload: &Workload) -> BTreeMap<u16, AppProtocol> {
+        let mut protocols = workload.protocols.clone();
+        if !workload.mode.is_ambient()
+            && let Some((_, sidecar)) = self.for_workload(workload).sidecar()
+        {
+            protocols.extend(sidecar.ingress.iter().map(|(port, it)| (*port, it.app)));
+        }
+        protocols
     }
 }
 
@@ -168,6 +196,7 @@ impl<'a> Proxy<'a> {
             trust: Arc::clone(self.ir.trust()),
             exports: Arc::default(),
             mtls_required,
+            http_required: PortSet::default(),
             policies,
         }
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use agent_data_plane::{ExpectedPeer, Via};
 use agent_policy::{Authorization, Domain, PortRoute, USE_WAYPOINT};
-use federation_model::{AppProtocol, ClusterId, Namespace, SharedMap, SpiffeId};
+use federation_model::{AppProtocol, ClusterId, Namespace, ServiceId, SharedMap, SpiffeId};
 
 use crate::{Backend, BackendId, DataPlaneMode, Endpoint, Ir, Routes, Workload, WorkloadClass};
 
@@ -39,6 +39,8 @@ pub struct Waypoint {
     /// The addresses of these pods.
     pub addresses: BTreeSet<IpAddr>,
     pub behavior: WaypointBehavior,
+    /// The Services that name it by a label, also by that of their namespace.
+    pub services: BTreeSet<ServiceId>,
     /// With Istio's behavior: the ports of the Services that use it, each with the class of the
     /// policies that precede its routes.
     pub routed: BTreeMap<BackendId, WorkloadClass>,
@@ -49,11 +51,33 @@ pub struct Waypoint {
 /// Where the routes of a waypoint may lead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WaypointBehavior {
-    /// Only to the pods that use the waypoint. Their node proxies trust it to name the client.
+    /// To the pods that use the waypoint, whose node proxies trust it to name the client. Also to
+    /// other clusters, which see the waypoint as the client.
     Isthmus,
-    /// Also to other pods and clusters, which see the waypoint as the client. It needs Istio's
+    /// Also to other local pods, which see the waypoint as the client. It needs Istio's
     /// GatewayClass and semantics.
     Istio,
+}
+
+/// The waypoint through which ambient clients send their requests to a service port.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RoutingWaypoint {
+    pub waypoint: Arc<Waypoint>,
+    reaches_other_clusters: bool,
+}
+
+impl RoutingWaypoint {
+    /// Whether clients connect to the waypoint instead of this endpoint.
+    pub fn replaces(&self, endpoint: &Endpoint, local: &ClusterId) -> bool {
+        self.waypoint.behavior == WaypointBehavior::Istio
+            || endpoint.cluster == *local
+            || (self.reaches_other_clusters && accepts_waypoints(endpoint))
+    }
+}
+
+pub(crate) fn accepts_waypoints(endpoint: &Endpoint) -> bool {
+    let remote = endpoint.remote.as_ref();
+    remote.is_some_and(|remote| remote.for_waypoint().is_some())
 }
 
 /// The types of the records about the client in the PROXY header of a node proxy. A record without
@@ -110,10 +134,35 @@ impl Ir {
             .get(&(pod.namespace.clone(), pod.labels.get(USE_WAYPOINT)?.clone()))
     }
 
-    /// The waypoint that routes the requests of ambient clients to a service port. Unless it
-    /// follows Istio, it must serve the local endpoints of all destinations, and there must be one.
-    /// Without routes, only HTTP/2 needs it, to balance requests.
-    pub fn routing_waypoint(&self, id: &BackendId) -> Option<&Arc<Waypoint>> {
+    /// The waypoint that routes the requests of ambient clients to a service port.
+    pub fn routing_waypoint(&self, id: &BackendId) -> Option<RoutingWaypoint> {
+        let waypoint = self.find_routing_waypoint(id)?;
+        Some(RoutingWaypoint {
+            waypoint: Arc::clone(waypoint),
+            reaches_other_clusters: self.reaches_other_clusters(waypoint, id),
+        })
+    }
+
+    /// Whether a waypoint sends the requests for a backend to other clusters too. The client then
+    /// loses its own identity, so the default class does that only where a route needs it.
+    fn reaches_other_clusters(&self, waypoint: &Waypoint, id: &BackendId) -> bool {
+        if waypoint.behavior == WaypointBehavior::Istio {
+            return true;
+        }
+
+        let view = self.for_waypoints();
+        let namespace = &id.port.service.namespace;
+        let all = view.routes().iter();
+        let mut own = all.filter(|(from, _)| from.port.service.namespace == *namespace);
+        own.any(|(from, routes)| {
+            let destinations = routes.backends_of(view.client);
+            destinations.is_some_and(|destinations| from == id || destinations.contains(&id))
+        })
+    }
+
+    /// Unless the waypoint follows Istio, it must serve the local endpoints of all destinations.
+    /// Without routes, only HTTP/2 needs it, to balance requests between local endpoints.
+    fn find_routing_waypoint(&self, id: &BackendId) -> Option<&Arc<Waypoint>> {
         if self.waypoints.is_empty() || id.domain == Domain::External {
             return None;
         }
@@ -146,7 +195,9 @@ impl Ir {
             return None;
         }
 
+        let has_routes = destinations.is_some();
         let mut local = Vec::new();
+        let mut needs_other_clusters = false;
         for to in destinations.into_iter().flatten().chain([id]) {
             if to.domain == Domain::External
                 || to.port.service.namespace != id.port.service.namespace
@@ -162,8 +213,15 @@ impl Ir {
             );
 
             if local.len() == before && port.endpoints().next().is_some() {
-                return None;
+                if !has_routes || !port.endpoints().any(accepts_waypoints) {
+                    return None;
+                }
+                needs_other_clusters = true;
             }
+        }
+
+        if local.is_empty() && needs_other_clusters {
+            return self.waypoint_without_pods(&id.port.service);
         }
 
         let waypoint = self.waypoint(local.first()?.workload.as_ref()?)?;
@@ -174,6 +232,20 @@ impl Ir {
         } else {
             None
         }
+    }
+
+    /// The waypoint that a Service names. If only its pods had the label, it is any waypoint of the
+    /// namespace, because each has all its routes.
+    pub(crate) fn waypoint_without_pods(&self, service: &ServiceId) -> Option<&Arc<Waypoint>> {
+        let all = self.waypoints.group(|(own, _)| own.cmp(&service.namespace));
+        let all = all.map(|(_, waypoint)| waypoint);
+        let all = Vec::from_iter(all.filter(|it| it.behavior == WaypointBehavior::Isthmus));
+
+        if let Some(named) = all.iter().find(|it| it.services.contains(service)) {
+            return Some(named);
+        }
+        self.catalog.get(Domain::Cluster, service)?;
+        all.first().copied()
     }
 
     /// Whether one of Istio's waypoints has work for a port, and reaches each destination with all
@@ -251,8 +323,13 @@ impl Ir {
     /// A backend with only the endpoints to which a waypoint may send routed requests.
     pub fn routed_backend(&self, waypoint: &Waypoint, original: &Backend) -> Backend {
         let mut backend = original.clone();
+        let local = &self.trust().cluster;
+        let uses_remote = original.port.endpoints().any(accepts_waypoints)
+            && self.reaches_other_clusters(waypoint, &original.id);
+
         backend.port.filter_map(|mut endpoint| {
-            if !self.can_route(waypoint, original, &endpoint) {
+            let is_in_reach = uses_remote || endpoint.cluster == *local;
+            if !is_in_reach || !self.can_route(waypoint, original, &endpoint) {
                 return None;
             }
 
@@ -269,9 +346,10 @@ impl Ir {
         });
 
         backend.policy.tls = None;
-        match waypoint.behavior {
-            WaypointBehavior::Isthmus => backend.spans_clusters = false,
-            WaypointBehavior::Istio => backend.has_gateway_target = false,
+        if uses_remote || waypoint.behavior == WaypointBehavior::Istio {
+            backend.has_gateway_target = false;
+        } else {
+            backend.spans_clusters = false;
         }
 
         backend
@@ -281,11 +359,7 @@ impl Ir {
     /// node proxy checks this for each client itself, but only by identities.
     fn can_route(&self, waypoint: &Waypoint, backend: &Backend, endpoint: &Endpoint) -> bool {
         if endpoint.cluster != self.trust().cluster {
-            return waypoint.behavior == WaypointBehavior::Istio
-                && endpoint
-                    .remote
-                    .as_ref()
-                    .is_some_and(|remote| remote.for_waypoint().is_some());
+            return accepts_waypoints(endpoint);
         }
 
         if waypoint.serves(endpoint) {

@@ -83,8 +83,6 @@ pub struct Election {
     pub namespace: String,
     /// This replica.
     pub own: Replica,
-    /// Whether it may take a free Lease.
-    pub is_eligible: watch::Receiver<bool>,
     /// Whether the other replicas cannot reach it. It then gives up the Lease.
     pub is_isolated: watch::Receiver<bool>,
     /// Whether its previous process led. It then continues if the API server does not respond.
@@ -149,7 +147,6 @@ impl Election {
             tokio::select! {
                 () = sleep_until(expires_at.into_iter().fold(started + INTERVAL, Instant::min)) => {}
                 () = changes.next(), if is_follower => {}
-                Ok(()) = self.is_eligible.changed() => {}
             }
         }
     }
@@ -170,7 +167,7 @@ impl Election {
         }
 
         if !is_holder {
-            if holder.is_some() || is_isolated || !*self.is_eligible.borrow() {
+            if holder.is_some() || is_isolated {
                 return Ok(Some(Role::Follower(holder)));
             }
 

@@ -7,6 +7,7 @@
 //! - [`apply`]: writes the objects that `agent_mcs` desires.
 //! - [`lease`] and [`system_pods`]: the leader among the replicas, and the pods of agents and
 //!   gateways.
+//! - [`upgrade`]: the objects of an earlier release that stop an upgrade.
 //! - [`changes`]: watches of single objects.
 //! - [`references`]: the Secrets and ConfigMaps that Gateways use.
 //! - [`secrets`], [`config_map`], [`tokens`], [`coredns`] and [`webhook_ca`]: the agent's identity,
@@ -44,6 +45,7 @@ pub mod source;
 pub mod system_pods;
 pub mod tokens;
 pub mod uninstall;
+pub mod upgrade;
 pub mod webhook_ca;
 pub mod write_errors;
 

@@ -18,7 +18,7 @@ use kube::Client;
 use kube::api::{Api, WatchEvent, WatchParams};
 use serde_json::{Value, json};
 
-pub use self::roles::RoleGroup;
+pub use self::roles::ROLE_GROUP;
 use crate::call::{self, RequestError};
 use crate::connect::ApiServerError;
 
@@ -49,12 +49,12 @@ pub struct Issued {
 }
 
 /// Answers the requests one by one, forever.
-pub async fn run(client: Client, group: RoleGroup, signer: impl Signer) {
+pub async fn run(client: Client, signer: impl Signer) {
     let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
     let mut last_error = None;
 
     loop {
-        let error = follow(&client, group, &signer, &mut backoff)
+        let error = follow(&client, &signer, &mut backoff)
             .await
             .err()
             .map(|error| error.to_string());
@@ -73,7 +73,6 @@ pub async fn run(client: Client, group: RoleGroup, signer: impl Signer) {
 /// Returns when the watch ends. A watch from version 0 begins with all requests.
 async fn follow(
     client: &Client,
-    group: RoleGroup,
     signer: &impl Signer,
     backoff: &mut Backoff,
 ) -> Result<(), ApiServerError> {
@@ -85,7 +84,7 @@ async fn follow(
     while let Ok(Some(event)) = tokio::time::timeout(SILENCE, events.next()).await {
         match event.map_err(|error| ApiServerError::from_kube(&error))? {
             WatchEvent::Added(request) if is_pending(&request) => {
-                if let Err(error) = answer(client, group, signer, &request).await {
+                if let Err(error) = answer(client, signer, &request).await {
                     let request = request.metadata.name;
                     tracing::warn!(request, error = %chain(&error), "cannot answer a login");
                 }
@@ -112,7 +111,6 @@ fn is_pending(request: &CertificateSigningRequest) -> bool {
 
 async fn answer(
     client: &Client,
-    group: RoleGroup,
     signer: &impl Signer,
     request: &CertificateSigningRequest,
 ) -> Result<(), RequestError> {
@@ -131,7 +129,7 @@ async fn answer(
     };
     let condition = |kind: &str, message: &str| json!({"type": kind, "status": "True", "reason": "Login", "message": message});
 
-    match issue(client, group, signer, request).await {
+    match issue(client, signer, request).await {
         Ok(Issued { chain, access }) => {
             let conditions = [
                 condition("Approved", "RBAC grants a role of Isthmus"),
@@ -153,7 +151,6 @@ async fn answer(
 
 async fn issue(
     client: &Client,
-    group: RoleGroup,
     signer: &impl Signer,
     request: &CertificateSigningRequest,
 ) -> Result<Issued, String> {
@@ -166,7 +163,7 @@ async fn issue(
     };
 
     let spec = &request.spec;
-    let user = roles::authorize(client, group, spec, wanted, signer.clusters()).await;
+    let user = roles::authorize(client, spec, wanted, signer.clusters()).await;
     let Some(user) = user.map_err(|error| format!("cannot review the access: {error}"))? else {
         let name = spec.username.as_deref().unwrap_or_default();
         return Err(format!(

@@ -26,7 +26,7 @@ const MAX_CONCURRENT: usize = 8;
 pub struct Rule {
     /// API group; empty for the core group.
     pub group: &'static str,
-    /// The resource, with its subresource if any, such as `services/status`.
+    /// The resource, with its subresource if any, such as `serviceimports/status`.
     pub resource: &'static str,
     pub verbs: &'static [&'static str],
     /// Where the rule applies.

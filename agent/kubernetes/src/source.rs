@@ -35,6 +35,7 @@ use agent_objects::service_labels::LabelSettings;
 use agent_translate::RootNamespaces;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::chain;
+use federation_kit::state_file::StateFileError;
 use federation_model::ServiceId;
 use kube::Client;
 use prometheus_client::registry::Registry;
@@ -106,9 +107,9 @@ impl KubernetesSource {
         options: SourceOptions,
         registry: &mut Registry,
     ) -> Result<(Self, Feeds), SourceError> {
-        let snapshot = match snapshot::read(&options.snapshot) {
+        let snapshot = match snapshot::file(options.snapshot.clone()).load() {
             Ok(snapshot) => snapshot,
-            Err(snapshot::SnapshotError::File(error)) => return Err(SourceError::Snapshot(error)),
+            Err(StateFileError::File(error)) => return Err(SourceError::Snapshot(error)),
             Err(damaged) => {
                 let renamed = options.snapshot.with_extension("damaged");
                 tracing::error!(error = %chain(&damaged), renamed = %renamed.display(), "starting without a snapshot of objects");

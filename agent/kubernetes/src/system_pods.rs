@@ -29,18 +29,12 @@ const DNS_PORT: u16 = 53;
 /// `app.kubernetes.io/name in (isthmus-agent,isthmus-gateway)`.
 const SELECTOR: &str =
     "labelSelector=app.kubernetes.io%2Fname+in+%28isthmus-agent%2Cisthmus-gateway%29";
-/// The label of agents that take part in the election.
-const REPLICA_LABEL: &str = "isthmus.dev/replica";
-/// Its value for agents whose proxies know the cluster IPs of imports.
-const KNOWS_CLUSTER_IPS: &str = "2";
 
 /// What runs in a pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Component {
     /// A replica of the agent.
     Replica,
-    /// An agent that ignores the Lease, as those of releases before 0.2 do.
-    SoleAgent,
     /// An east-west gateway.
     Gateway,
 }
@@ -53,9 +47,6 @@ pub struct SystemPod {
     pub component: Component,
     /// Whether Services send traffic to it.
     pub is_ready: bool,
-    /// Whether it is an agent of a release before 0.3 that serves proxies, also while it
-    /// terminates.
-    pub knows_only_vips: bool,
     /// Its port `http`, once it has an address.
     pub admin: Option<SocketAddr>,
     /// Empty until it is scheduled.
@@ -172,27 +163,10 @@ fn system_pod(
 
     let component = match labels.get("app.kubernetes.io/name")?.as_str() {
         "isthmus-gateway" => Component::Gateway,
-        _ if labels.contains_key(REPLICA_LABEL) => Component::Replica,
-        // During an upgrade, the old ReplicaSet also grows. Its new pods reject the new
-        // configuration, and must not delay the election.
-        _ if status
-            .container_statuses
-            .iter()
-            .flatten()
-            .any(|it| it.started == Some(false)) =>
-        {
-            return None;
-        }
-        _ => Component::SoleAgent,
+        _ => Component::Replica,
     };
 
-    let is_serving = has_ready_condition(&status);
     let is_terminating = metadata.deletion_timestamp.is_some();
-    let knows_only_vips = is_serving
-        && component != Component::Gateway
-        && labels
-            .get(REPLICA_LABEL)
-            .is_none_or(|value| value != KNOWS_CLUSTER_IPS);
 
     let spec = spec?;
     let mut ports = spec
@@ -211,8 +185,7 @@ fn system_pod(
     Some(SystemPod {
         name: metadata.name?,
         component,
-        is_ready: is_serving && !is_terminating,
-        knows_only_vips,
+        is_ready: has_ready_condition(&status) && !is_terminating,
         admin,
         uses_pod_network: uses_pod_network(&spec),
         node: spec.node_name.unwrap_or_default(),
@@ -221,51 +194,4 @@ fn system_pod(
         template: labels.get("pod-template-hash").cloned(),
         report: NetworkReport::read(&status),
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn agent_of_an_earlier_release_counts_only_while_it_runs() {
-        let component = |started: bool| {
-            let pod = json!({
-                "metadata": { "name": "old", "labels": { "app.kubernetes.io/name": "isthmus-agent" } },
-                "spec": { "containers": [] },
-                "status": { "phase": "Running", "containerStatuses": [{ "name": "agent", "started": started }] },
-            });
-            system_pod(serde_json::from_value(pod).unwrap()).map(|pod| pod.component)
-        };
-
-        assert_eq!(
-            [true, false].map(component),
-            [Some(Component::SoleAgent), None]
-        );
-    }
-
-    #[test]
-    fn replica_of_an_earlier_release_counts_until_it_stops_serving() {
-        for (label, ready, expected) in [
-            ("true", "True", true),
-            ("true", "False", false),
-            ("2", "True", false),
-        ] {
-            let labels = json!({ "app.kubernetes.io/name": "isthmus-agent", REPLICA_LABEL: label });
-            let pod = json!({
-                "metadata": { "name": "a", "labels": labels, "deletionTimestamp": "2026-01-01T00:00:00Z" },
-                "spec": { "containers": [] },
-                "status": { "conditions": [{ "type": "Ready", "status": ready }] },
-            });
-
-            assert_eq!(
-                system_pod(serde_json::from_value(pod).unwrap())
-                    .unwrap()
-                    .knows_only_vips,
-                expected
-            );
-        }
-    }
 }

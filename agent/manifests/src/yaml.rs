@@ -1,5 +1,6 @@
 //! From the bytes of a file to documents that remember their positions, within bounds.
 
+mod rewrite;
 mod text;
 mod tree;
 
@@ -9,6 +10,7 @@ use serde_saphyr::{DuplicateKeyPolicy, Error, Options};
 
 use crate::limits;
 
+pub use rewrite::{rewrite, to_text};
 pub use tree::Node;
 pub(crate) use tree::Position;
 
@@ -57,8 +59,9 @@ impl Diagnostic {
     }
 }
 
-/// The documents of a file, in order and without empty ones. Duplicate keys, deep nesting, too many
-/// nodes and anchors that expand too far are errors as well.
+/// The documents of a file, in order and without empty ones. Scalars have the types of YAML 1.1, as
+/// for kubectl. Duplicate keys, deep nesting, too many nodes and anchors that expand too far are
+/// errors.
 pub fn documents(bytes: &[u8]) -> Result<Vec<Node>, Diagnostic> {
     let text = text::decode(bytes)?;
 
@@ -95,20 +98,23 @@ fn options() -> Options {
         budget: serde_saphyr::budget! {
             max_documents: limits::MAX_DOCUMENTS,
             max_nodes: limits::MAX_NODES,
-            // A list or a map is one node and two events. The size of the file limits the scalars.
+            // A list or a map is one node and two events.
             max_events: 2 * limits::MAX_NODES,
-            max_total_scalar_bytes: usize::MAX,
+            max_total_scalar_bytes: usize::try_from(limits::MAX_FILE_BYTES).unwrap_or(usize::MAX),
             max_depth: limits::MAX_DEPTH,
             flow_nesting_limit: limits::MAX_DEPTH,
             max_anchors: limits::MAX_ANCHORS,
             max_aliases: limits::MAX_ANCHORS,
+            max_merge_keys: limits::MAX_ANCHORS,
+            // Users refer to one anchor in each of many objects.
+            enforce_alias_anchor_ratio: false,
             max_recorded_anchor_events: limits::MAX_REPLAYED,
         },
         alias_limits: serde_saphyr::alias_limits! {
             max_total_replayed_events: limits::MAX_REPLAYED,
         },
         duplicate_keys: DuplicateKeyPolicy::Error,
-        strict_booleans: true,
+        legacy_octal_numbers: true,
         // Otherwise, the parser rejects more than 32 lines of comments after a key.
         emit_comments: false,
         with_snippet: false,

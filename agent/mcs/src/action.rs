@@ -31,12 +31,6 @@ pub enum Action {
         owner: Option<Owner>,
         content: DerivedContent,
     },
-    /// Updates the VIPs in the status of a derived Service.
-    ApplyDerivedStatus {
-        /// Namespace and name.
-        name: ObjectName,
-        content: DerivedContent,
-    },
     /// Creates or updates an EndpointSlice.
     ApplySlice {
         /// Namespace and name.
@@ -117,9 +111,7 @@ impl Action {
             Self::ApplyImport { id, .. } | Self::ApplyImportStatus { id, .. } => {
                 Object::Import(id.clone())
             }
-            Self::ApplyDerived { name, .. } | Self::ApplyDerivedStatus { name, .. } => {
-                Object::Derived(name.clone())
-            }
+            Self::ApplyDerived { name, .. } => Object::Derived(name.clone()),
             Self::ApplySlice { name, .. } => Object::Slice(name.clone()),
             Self::CreateExport { id, .. } | Self::ApplyExportStatus { id, .. } => {
                 Object::Export(id.clone())

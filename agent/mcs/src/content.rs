@@ -64,15 +64,14 @@ pub struct DerivedContent {
     /// Whether it has a selector. This controller sets none, and server-side apply cannot remove
     /// one.
     pub selector: bool,
-    /// `status.loadBalancer.ingress`, each with `ipMode: VIP`.
-    pub vips: Vec<IpAddr>,
 }
 
 /// The addresses of a derived Service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DerivedKind {
     ClusterIp,
-    /// A cluster IP, and the VIPs as the addresses of a load balancer.
+    /// A cluster IP, and the VIPs as the addresses of a load balancer. Releases up to 0.5 wrote
+    /// such Services. The controller changes their type, and keeps their cluster IP and port names.
     LoadBalancer,
     /// None: its name resolves to the endpoints.
     Headless,

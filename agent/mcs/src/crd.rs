@@ -79,7 +79,7 @@ pub struct ServiceImport {
 pub struct ServiceImportSpec {
     #[serde(default)]
     pub ports: Option<Vec<ServicePort>>,
-    /// The VIPs.
+    /// The addresses that DNS returns.
     #[serde(default)]
     pub ips: Option<Vec<String>>,
     /// `ClusterSetIP` or `Headless`.

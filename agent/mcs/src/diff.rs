@@ -23,7 +23,8 @@ use super::observed::{ObservedObject, ObservedObjects};
 ///
 /// Nothing is created or deleted before `observed` is complete, since an object may exist that was
 /// not listed yet. Before `desired` is confirmed, existing objects are neither deleted nor changed,
-/// apart from the gateways, pods, labels and NetworkPolicies, which this cluster knows by itself.
+/// apart from the cluster IPs, gateways, pods, labels and NetworkPolicies, which this cluster knows
+/// by itself.
 pub fn diff(desired: &DesiredObjects, observed: &ObservedObjects) -> Vec<Action> {
     let mut actions = Vec::new();
     let mut deletions = Vec::new();

@@ -8,7 +8,6 @@
 //! slices, so that no gateway has another port than the one that kube-proxy uses.
 
 mod range;
-mod saved;
 mod shares;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,6 +17,7 @@ use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
 use federation_model::{ExportKind, FederationView, ServiceId, ServicePort};
+use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::content::SliceRole;
@@ -25,7 +25,6 @@ use crate::names;
 use crate::observed::{ObjectName, ObservedObjects};
 
 pub use range::{InvalidPortRange, PortRange};
-pub use saved::{InvalidSavedPorts, SavedPorts};
 
 /// Maximum number of service ports that [`PortRangeExhausted`] lists.
 const MAX_LISTED: usize = 5;
@@ -37,6 +36,12 @@ pub struct EgressPorts {
     ports: Arc<BTreeMap<ServicePortId, NonZeroU16>>,
     assigned: BTreeSet<NonZeroU16>,
     unassigned: BTreeSet<ServicePortId>,
+}
+
+/// The content of `egress-ports.json` in the agent's data directory.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SavedPorts {
+    ports: BTreeMap<ServicePortId, NonZeroU16>,
 }
 
 impl EgressPorts {
@@ -128,13 +133,15 @@ impl EgressPorts {
 
     /// The content of the file in the agent's data directory.
     pub fn save(&self) -> SavedPorts {
-        SavedPorts::new(&self.ports)
+        SavedPorts {
+            ports: BTreeMap::clone(&self.ports),
+        }
     }
 
     /// Restores a saved assignment. Ports outside of `range`, which may have changed, are dropped.
     pub fn restore(range: PortRange, saved: SavedPorts) -> Self {
         let mut ports = Self::new(range);
-        ports.adopt(saved.into_ports());
+        ports.adopt(saved.ports);
         ports
     }
 

@@ -7,9 +7,7 @@ use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
 use agent_imports::PlanConfig;
-use agent_imports::pod_access::{
-    DirectEndpoints, FailoverClients, LocalPath, RemoteTargets, ServiceAccess,
-};
+use agent_imports::pod_access::{DirectEndpoints, LocalPath, RemoteTargets, ServiceAccess};
 use federation_model::{IpFamily, ServiceId, TrustDomain};
 
 use super::catalog::ClustersetCatalog;
@@ -45,8 +43,7 @@ impl Input {
             cluster_ips: Vec::new(),
             local_path: LocalPath::Gateway,
             only_family: None,
-            withheld: None,
-            failover: FailoverClients::All,
+            has_unevaluated_policy: false,
         };
         self.plan.pod_access.services.get(import).unwrap_or(&NONE)
     }

@@ -37,7 +37,7 @@ pub const DIRECT: &str = "isthmus.dev/direct";
 pub const READABLE_SUFFIX: &str = "-clusterset";
 /// Prefix of isthmus' own annotations.
 pub const ANNOTATION_PREFIX: &str = "isthmus.dev/";
-/// The `loadBalancerClass` of derived Services. It keeps other load balancer controllers away.
+/// The `loadBalancerClass` of the derived Services with VIPs, which releases up to 0.5 wrote.
 pub const VIP_CLASS: &str = "isthmus.dev/vip";
 /// Without this annotation or `trafficDistribution`, Cilium and kube-proxy before 1.31 ignore zone
 /// hints. Kubernetes 1.29 rejects that field.

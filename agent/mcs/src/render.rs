@@ -67,7 +67,6 @@ pub fn render(action: &Action, observed: &ObservedObjects, now: &Time) -> Option
             false,
             derived::body(capabilities.imports?, name, owner.as_ref(), content),
         ),
-        Action::ApplyDerivedStatus { name, content } => (true, derived::status(name, content)),
         Action::ApplySlice {
             name,
             owner,

@@ -35,7 +35,6 @@ mod retries;
 mod rules;
 mod selection;
 mod service_entry;
-mod shared_spec;
 mod sidecar;
 mod tcp_route;
 mod telemetry;

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
+use federation_model::printable;
 use serde::{Serialize, Serializer};
 
 pub use self::reason::Reason;
@@ -114,7 +115,11 @@ impl Problem {
     /// Whether a security policy is not enforced as written.
     pub fn concerns_security(&self) -> bool {
         matches!(&self.object, Some(Subject::Object(kind, _)) if crate::is_security_policy(kind))
-            && (self.severity == Severity::Error || self.reason == Reason::NotRootNamespace)
+            && (self.severity == Severity::Error
+                || matches!(
+                    self.reason,
+                    Reason::NotRootNamespace | Reason::UdpUnprotected
+                ))
     }
 
     /// Whether a resource or a file does not apply as it is written.
@@ -216,17 +221,17 @@ impl Serialize for Subject {
 
 impl fmt::Display for Problem {
     /// `demo.yaml:12:9: spec.ports[0].port: 0 is not a port number`, or the object in place of file
-    /// and line.
+    /// and line. It is always one line.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.object {
-            Some(object) => write!(f, "{object}")?,
-            None => f.write_str(&self.file)?,
+            Some(object) => f.write_str(&printable::line(&object.to_string()))?,
+            None => f.write_str(&printable::line(&self.file))?,
         }
 
         for position in [self.line, self.column].into_iter().flatten() {
             write!(f, ":{position}")?;
         }
 
-        write!(f, ": {}", self.cause())
+        write!(f, ": {}", printable::line(&self.cause()))
     }
 }

@@ -7,6 +7,7 @@
 //! Reading order: this file → `policies` (which policies apply to a workload) → `effective` and
 //! `attachment` (their rules, in stages) → `evaluate` (one rule) → `decide` (all stages).
 
+mod address_ranges;
 mod aliases;
 mod attachment;
 mod authorizer;
@@ -18,11 +19,13 @@ mod glob;
 mod http_settings;
 mod limits;
 mod path;
+mod plaintext;
 mod policies;
 mod policy_set;
 mod tokens;
 mod truth;
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::num::NonZeroU16;
 use std::sync::Arc;
@@ -32,6 +35,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Text;
 
+pub use address_ranges::{is_complete, ranges_where};
 pub use agent_data_plane::client_rules::{ClientIdentity, Glob, MatchEffect};
 pub use aliases::TrustDomainAliases;
 pub use attachment::{Attachment, NamespaceTargets, PortMap, RoutedPort, TargetService};
@@ -110,6 +114,20 @@ pub struct Condition {
     pub attribute: Attribute,
     /// Whether none may match instead.
     pub is_negated: bool,
+    /// The addresses of the local pods that an [`Attribute::Identity`] names, if their match
+    /// restricts them. A client there matches also without mTLS.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub pod_addresses: BTreeSet<IpAddr>,
+}
+
+impl Condition {
+    pub fn new(attribute: Attribute, is_negated: bool) -> Self {
+        Self {
+            attribute,
+            is_negated,
+            pod_addresses: BTreeSet::new(),
+        }
+    }
 }
 
 /// An attribute of a connection or request, with values.

@@ -1,5 +1,6 @@
 //! What happens to a request that a rule matches.
 
+use federation_model::ServiceId;
 use serde::{Deserialize, Serialize};
 
 use crate::{Destination, Forward, Pattern};
@@ -23,6 +24,22 @@ pub enum Action {
 }
 
 impl Action {
+    /// Whether a client gets another result than from a pod of the `called` service. Timeouts,
+    /// retries and the choice of a subset do not count.
+    pub fn changes_requests_to(&self, called: &ServiceId) -> bool {
+        let Some(forward) = self.as_forward() else {
+            return true;
+        };
+
+        let mut destinations = forward.to.iter().filter_map(|it| it.to.as_ref());
+        let mut weighted = forward.to.iter();
+        forward.path.is_some()
+            || forward.host.is_some()
+            || !forward.request.is_empty()
+            || weighted.any(|it| it.host.is_some() || !it.request.is_empty())
+            || destinations.any(|to| to.service.id != *called)
+    }
+
     /// How the request is forwarded, if it is.
     pub fn as_forward(&self) -> Option<&Forward> {
         if let Self::Forward(forward) = self {
@@ -119,4 +136,11 @@ pub struct HeaderChanges {
     /// are literal.
     #[serde(default)]
     pub has_variables: bool,
+}
+
+impl HeaderChanges {
+    /// Whether it leaves all headers as they are.
+    pub fn is_empty(&self) -> bool {
+        self.set.is_empty() && self.add.is_empty() && self.remove.is_empty()
+    }
 }

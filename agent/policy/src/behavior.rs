@@ -21,6 +21,8 @@ pub struct RouteBehavior {
     pub shares_service_entries: bool,
     /// With `ALLOW_ANY`, a host that the Sidecar resource omits gets no rules and no mTLS.
     pub omitted_hosts_bypass_mesh: bool,
+    /// `REGISTRY_ONLY` does not apply to ambient pods.
+    pub exempts_ambient_from_registry: bool,
     /// Requests carry the header `x-envoy-attempt-count`.
     pub sends_attempt_count: bool,
     /// The default retry policy includes the gRPC statuses `unavailable` and `cancelled`.
@@ -46,8 +48,6 @@ pub struct DestinationBehavior {
     pub locality_follows_outlier_detection: bool,
     /// A TLS mode for a ServiceEntry replaces the mTLS to its endpoints in the mesh.
     pub tls_mode_replaces_entry_mtls: bool,
-    /// `ISTIO_MUTUAL` uses mTLS also for endpoints without a proxy.
-    pub istio_mutual_requires_mtls: bool,
     /// A rule can make the proxies of other namespaces load certificate files.
     pub loads_files_for_any_client: bool,
 }
@@ -64,7 +64,8 @@ pub struct UpstreamBehavior {
     pub takes_sni_from_request: bool,
     /// The deprecated field `consecutiveErrors` has no effect.
     pub ignores_consecutive_errors: bool,
-    /// Connection failures count as errors of the server, unless they have their own threshold.
+    /// Connection failures have no count of their own, even if errors of the server eject no
+    /// endpoint.
     pub combines_local_errors: bool,
     /// `maxEjectionPercent` can prevent even the first ejection.
     pub keeps_ejection_limit: bool,
@@ -89,9 +90,6 @@ pub struct SecurityBehavior {
     pub translates_grpc_web: bool,
     /// A resource can name a Secret in the namespace of its proxy without a grant.
     pub reads_proxy_secrets_without_grant: bool,
-    /// The waypoints of other clusters can route to an export whose policies treat all clients
-    /// alike.
-    pub opens_exports_to_waypoints: bool,
     /// A Service that is neither exported nor labeled is only a name for the pods of all clusters,
     /// and each cluster enforces its own policies.
     pub merges_services_by_name: bool,
@@ -134,6 +132,7 @@ impl Semantics {
             covers_headless_services: is_istio,
             shares_service_entries: is_istio,
             omitted_hosts_bypass_mesh: is_istio,
+            exempts_ambient_from_registry: is_istio,
             sends_attempt_count: is_istio,
             retries_grpc_statuses: is_istio,
         }
@@ -149,7 +148,6 @@ impl Semantics {
             limits_tcp_duration: is_istio,
             locality_follows_outlier_detection: is_istio,
             tls_mode_replaces_entry_mtls: is_istio,
-            istio_mutual_requires_mtls: is_istio,
             loads_files_for_any_client: is_istio,
         }
     }
@@ -177,7 +175,6 @@ impl Semantics {
             appends_client_certificate: is_istio,
             translates_grpc_web: is_istio,
             reads_proxy_secrets_without_grant: is_istio,
-            opens_exports_to_waypoints: is_istio,
             merges_services_by_name: is_istio,
         }
     }

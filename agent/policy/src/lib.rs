@@ -48,8 +48,8 @@ pub use access::{
     PolicySet, PolicyStage, PolicyTarget, PortMap, RateLimitPolicy, RequestAuthentication,
     RequestLimit, RoutedPort, RuleSet, SecurityPolicies, SelectedPolicies, Selection, Selective,
     Sent, TargetService, TokenHeader, TokenIssuer, TokenKeys, TrustDomainAliases, Truth,
-    USE_WAYPOINT, Verdict, any_reading, gateway_labels, glob_regex, path_condition,
-    selects_gateways,
+    USE_WAYPOINT, Verdict, any_reading, gateway_labels, glob_regex, is_complete, path_condition,
+    ranges_where, selects_gateways,
 };
 pub use action::{Action, HeaderChanges, PathRewrite, Redirect, RedirectPort};
 pub use alias::AliasRoutes;

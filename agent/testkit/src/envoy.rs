@@ -204,6 +204,12 @@ impl Envoy {
             .count()
     }
 
+    /// Sends a signal, such as `STOP`.
+    pub fn signal(&self, name: &str) {
+        let process = self.child.id().unwrap();
+        federation_testkit::namespace::shell(&format!("kill -{name} {process}"));
+    }
+
     /// Returns when its ports are free.
     pub async fn stop(mut self) {
         self.child.kill().await.unwrap();

@@ -8,17 +8,15 @@ use agent_ir::Ir;
 /// The stream of one node proxy.
 pub struct NodeStream {
     proxy: String,
-    version: u32,
     encoder: NodeEncoder,
     sent: Option<NodeView>,
 }
 
 impl NodeStream {
-    /// A stream of the node proxy in the pod `proxy`, which knows this version of the protocol.
-    pub fn new(proxy: &str, version: u32) -> Self {
+    /// A stream of the node proxy in the pod `proxy`.
+    pub fn new(proxy: &str) -> Self {
         Self {
             proxy: proxy.to_owned(),
-            version,
             encoder: NodeEncoder::default(),
             sent: None,
         }
@@ -37,7 +35,7 @@ impl NodeStream {
             _ => self.encoder.view(&self.proxy)?,
         };
 
-        let update = Update::new(self.sent.as_ref(), &view, self.version);
+        let update = Update::new(self.sent.as_ref(), &view);
         self.sent = Some(view);
 
         let bytes = update.flat_map(|piece| piece.as_ref().to_vec());

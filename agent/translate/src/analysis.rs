@@ -3,14 +3,16 @@
 //!
 //! Reading order: [`inventory`] → [`route_resource`] (VirtualServices, HTTPRoutes and GRPCRoutes) →
 //! [`parents`] → [`hidden_rules`] → [`destination_rule`] → [`external_hosts`] → [`gateways`];
-//! [`access`] → [`undeclared_protocol`]; [`telemetry`]; [`rate_limits`]; [`without_proxies`].
+//! [`access`] → [`undeclared_protocol`], [`datagrams`]; [`telemetry`]; [`rate_limits`]; [`without_proxies`].
 //! [`clusterset`] checks FailoverPolicies and TrafficOverrides, and [`unapplied`] what only
 //! manifests show.
 
 mod access;
 mod ambient;
 mod authorizers;
+mod blocked_failovers;
 pub mod clusterset;
+mod datagrams;
 mod destination_rule;
 mod envoy_filter;
 mod external_hosts;
@@ -52,7 +54,6 @@ use crate::ingress::istio::servers;
 use crate::routing::service_entries;
 
 pub(crate) use self::hidden_rules::{includes_path, includes_text};
-pub use external_hosts::narrowed_service_entries;
 pub use inventory::{Inventory, PodInventory};
 
 /// Checks the resources of a cluster again when they or the services change.
@@ -164,6 +165,8 @@ pub fn check(
 
     check_each_kind(objects, &mut check);
     undeclared_protocol::check(objects, inventory, &mut check);
+    datagrams::check(&inventory.open_udp_ports, &mut check);
+    blocked_failovers::check(&inventory.blocked_failovers, &mut check);
     rate_limits::check(objects, &mut check);
     access::check(objects, root, check);
     findings.extend(ambient::unknown_waypoints(objects, inventory));

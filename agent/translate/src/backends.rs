@@ -164,6 +164,9 @@ impl Context<'_> {
                 .port
                 .filter_map(|endpoint| self.select(endpoint, &backend.id.port, name, subset));
         }
+        if !subset.is_some_and(Subset::has_pod_labels) {
+            remove_subset_only(&mut backend.port);
+        }
         identities::restrict(&mut backend.port, identities);
         self.revoked.exclude_from(&mut backend.port);
         backend.locality = self.locality(&backend);
@@ -482,4 +485,17 @@ pub(crate) fn traffic_split(destinations: &[(PortEndpoints, u32)]) -> Arc<Vec<Pr
     }
 
     merged.into()
+}
+
+/// Removes the remote endpoints to which the routes of their cluster send no ordinary request.
+fn remove_subset_only(port: &mut PortEndpoints) {
+    let is_subset_only = |endpoint: &Endpoint| {
+        let remote = endpoint.remote.as_ref();
+        remote.is_some_and(|it| it.class.is_subset_only(it.port.port))
+    };
+
+    // Otherwise, the endpoints stay shared with the import.
+    if port.endpoints().any(is_subset_only) {
+        port.filter_map(|endpoint| (!is_subset_only(&endpoint)).then_some(endpoint));
+    }
 }

@@ -2,6 +2,7 @@
 //! get.
 
 pub(crate) mod authorization;
+mod subset_only;
 mod unchecked;
 mod waypoints;
 
@@ -12,8 +13,7 @@ use agent_exports::{ClusterFacts, LocalView};
 use agent_ir::Workloads;
 use agent_objects::LocalObjects;
 use agent_policy::{
-    AuthorizationPolicy, ByNamespace, Client, ClusterDomain, DestinationRules, Domain,
-    SecurityPolicies, Subset,
+    AuthorizationPolicy, ByNamespace, Client, ClusterDomain, DestinationRules, Domain, Subset,
 };
 
 use crate::Translator;
@@ -70,11 +70,15 @@ impl Translator {
             }
         }
 
+        if mesh.is_some() {
+            lister.open_to_waypoints = waypoints::open_exports(view, &policies, &workloads);
+        }
+
         if !self.settings.has_proxies() {
             // Only proxies select endpoints by their labels, so the labels stay in the cluster.
             lister.apply(view, &facts.trust_domain, &Workloads::default());
-        } else if mesh.is_some() {
-            self.list_for_proxies(view, lister, input, &policies, &workloads);
+        } else if let Some(mesh) = mesh {
+            self.list_for_proxies(view, lister, input, mesh, &workloads);
         }
 
         share_policies(view, objects);
@@ -91,20 +95,25 @@ impl Translator {
         view: &mut LocalView,
         lister: &mut EndpointLister,
         input: ExportInput<'_>,
-        policies: &SecurityPolicies,
+        mesh: &MeshObjects,
         workloads: &Workloads,
     ) {
         let settings = &self.settings;
-        if settings.semantics.security().opens_exports_to_waypoints {
-            lister.open_to_waypoints = waypoints::open_exports(view, policies, workloads);
-        }
-
-        lister.apply(view, &input.facts.trust_domain, workloads);
         let rules = self
             .export_rules
             .get(input.objects.destination_rules.clone(), |rules| {
                 destination_rules(rules, settings)
             });
+
+        let cluster = subset_only::Cluster {
+            mesh,
+            workloads,
+            rules: &rules,
+            settings,
+        };
+        subset_only::mark(view, input.objects, cluster);
+
+        lister.apply(view, &input.facts.trust_domain, workloads);
         add_subsets(view, &rules, workloads, &settings.cluster_domain);
     }
 }

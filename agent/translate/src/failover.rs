@@ -8,7 +8,6 @@
 //! `authorization` (their policies) → `guard` (the decision) → `gateways` and `proxies` (its form
 //! for east-west gateways, and for clients that connect to other clusters themselves).
 
-mod addresses;
 mod authorization;
 mod gateways;
 mod guard;
@@ -142,6 +141,7 @@ impl Translator {
         let objects = &source.objects;
         let workloads = self.workloads(objects, mesh, input.trust_domain);
         let resources = self.security_policies(objects, input.shared_policies, input.trust_domain);
+        let resources = self.with_pod_addresses(resources, &workloads);
 
         let steps = &mut self.failover;
         let services = steps

@@ -1,6 +1,7 @@
 //! What the resources of a cluster say about access to workloads.
 
 mod classes;
+mod named_pods;
 mod quota;
 pub mod shared;
 pub(crate) mod targets;
@@ -8,9 +9,9 @@ pub(crate) mod targets;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use agent_ir::Policies;
 use agent_ir::memo::Memo;
 use agent_ir::waypoint::Waypoints;
+use agent_ir::{Policies, Workloads};
 use agent_objects::source_state::Problem;
 use agent_objects::{LocalObjects, Table};
 use agent_policy::{
@@ -19,6 +20,7 @@ use agent_policy::{
 use federation_model::TrustDomain;
 
 use self::classes::ClassTable;
+use self::named_pods::NamedPods;
 use self::targets::{TargetTable, Targets};
 use crate::ingress::Ingresses;
 use crate::translator::Context;
@@ -54,6 +56,7 @@ type Jwks = Arc<BTreeMap<String, Arc<str>>>;
 pub(crate) struct SecuritySteps {
     resources:
         Memo<(LocalObjects, ByNamespace<AuthorizationPolicy>, TrustDomain), SecurityPolicies>,
+    named_pods: NamedPods,
     targets: TargetTable,
     complete: Memo<(Arc<SecurityPolicies>, Jwks, Arc<Targets>), SecurityPolicies>,
     classes: ClassTable,
@@ -95,6 +98,15 @@ impl Translator {
         )
     }
 
+    /// Completes the result of [`Self::security_policies`] for the proxies of local pods.
+    pub(crate) fn with_pod_addresses(
+        &mut self,
+        policies: Arc<SecurityPolicies>,
+        workloads: &Workloads,
+    ) -> Arc<SecurityPolicies> {
+        self.security.named_pods.add_to(policies, workloads)
+    }
+
     /// Selects and lowers the policies of each class of workloads and ingress gateways. Also
     /// returns the policies over a quota.
     pub(crate) fn effective_policies(
@@ -106,6 +118,7 @@ impl Translator {
     ) -> (Arc<Policies>, Vec<Problem>) {
         let own = &input.clusterset.trust.trust_domain;
         let resources = self.security_policies(input.objects, input.shared_policies, own);
+        let resources = self.with_pod_addresses(resources, context.workloads);
 
         let steps = &mut self.security;
         let targets = steps.targets.update(context, &resources, waypoints);

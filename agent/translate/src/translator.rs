@@ -240,7 +240,7 @@ impl Translator {
             scoped: scoped.into(),
             pod_exports: self.pod_exports.update(&outline.mesh.services, exports),
             forwarded_exports: self.forwarded_exports.update(
-                exports,
+                clusterset,
                 &workloads,
                 &policies.all.targets,
                 settings,

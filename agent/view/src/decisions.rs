@@ -28,7 +28,8 @@ impl KnownDecisions {
         }
     }
 
-    /// The state that the servers have sent. `None` with servers of release 0.3.
+    /// The state that the servers have sent. `None` if the catalog has none, as in a view that
+    /// release 0.3 has saved.
     pub(crate) fn own_state(&mut self, catalog: &FederationView) -> Arc<Option<OperatorState>> {
         self.own.get(catalog.operator_state.clone(), |_| {
             catalog.decode_operator_state()

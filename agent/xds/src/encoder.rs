@@ -114,6 +114,8 @@ impl Encoder {
 
         if ir.has_mesh {
             self.security.add(proxy, &mut snapshot);
+            self.security
+                .add_for_metrics(proxy, &envoy.node.scrape_targets, &mut snapshot);
         }
 
         let bundles = self.trust_bundles.get(Arc::clone(ir.trust()), |trust| {

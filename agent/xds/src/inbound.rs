@@ -52,17 +52,20 @@ pub(crate) const LISTENER: &str = "inbound";
 /// The port to which connections are redirected.
 const INBOUND_PORT: u16 = 15_006;
 
-/// The ports that require mTLS, the declared protocols, the ports with [`late_detection`] if it has
-/// those chains, the ports with [`grpc_web`], the ports that lead to other addresses, and whether
-/// the pod has IPv6.
-type ListenerInput = (
-    PortSet,
-    BTreeMap<u16, AppProtocol>,
-    Option<BTreeSet<u16>>,
-    BTreeSet<u16>,
-    Forwards,
-    bool,
-);
+/// What the listener depends on in a pod.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct ListenerInput {
+    mtls_required: PortSet,
+    http_required: PortSet,
+    /// The declared protocols.
+    protocols: BTreeMap<u16, AppProtocol>,
+    /// The ports with [`late_detection`]. `None` without those chains.
+    late: Option<BTreeSet<u16>>,
+    /// The ports with [`grpc_web`].
+    grpc_web: BTreeSet<u16>,
+    forwards: Forwards,
+    has_ipv6: bool,
+}
 
 /// Where Envoy connects to instead of the original destination.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -77,23 +80,20 @@ struct Forwards {
 /// The listener. Its filter chains depend only on what must close their connections: the first
 /// moment at which all ports require mTLS, and the first port with late detection. [`peers`] and
 /// [`security`] have the rules.
-fn listener(
-    (required, protocols, late, grpc_web, forwards, ipv6): &ListenerInput,
-    settings: HttpSettings,
-) -> lds::Listener {
+fn listener(input: &ListenerInput, settings: HttpSettings) -> lds::Listener {
     let refused = lds::FilterChain {
         name: REFUSED.to_owned(),
         filters: vec![refuse()],
         ..lds::FilterChain::default()
     };
 
-    let late_chains = if late.is_none() {
+    let late_chains = if input.late.is_none() {
         &[][..]
     } else {
         &Chain::LATE
     };
 
-    let grpc_web_chains = if grpc_web.is_empty() {
+    let grpc_web_chains = if input.grpc_web.is_empty() {
         &[][..]
     } else {
         &Chain::GRPC_WEB
@@ -104,17 +104,17 @@ fn listener(
         .chain(late_chains)
         .chain(grpc_web_chains)
         .copied()
-        .filter(|chain| chain.is_mtls() || *required != PortSet::all());
+        .filter(|chain| chain.is_mtls() || input.mtls_required != PortSet::all());
 
     let filter_chains = chains
-        .map(|chain| filter_chain(chain, forwards, settings.behavior))
+        .map(|chain| filter_chain(chain, &input.forwards, settings.behavior))
         .chain([refused])
         .collect();
 
     let listener = lds::Listener {
         name: LISTENER.to_owned(),
         tcp_keepalive: Some(KEEPALIVE),
-        address: Some(any_address(INBOUND_PORT, *ipv6)),
+        address: Some(any_address(INBOUND_PORT, input.has_ipv6)),
         listener_filters: vec![
             listener_filter("original_dst", &OriginalDst {}),
             listener_filter("tls_inspector", &TlsInspector {}),
@@ -122,12 +122,7 @@ fn listener(
         ],
         listener_filters_timeout: Some(duration(DETECTION_TIME)),
         continue_on_listener_filters_timeout: true,
-        filter_chain_matcher: Some(selection::matcher(
-            required,
-            protocols,
-            late.as_ref().unwrap_or(&BTreeSet::new()),
-            grpc_web,
-        )),
+        filter_chain_matcher: Some(selection::matcher(input)),
         filter_chains,
         traffic_direction: TrafficDirection::Inbound.into(),
         access_log: vec![security::plain_text_log()],
@@ -159,19 +154,24 @@ fn filter_chain(chain: Chain, forwards: &Forwards, behavior: SecurityBehavior) -
     }
 
     match chain {
-        Chain::MtlsHttp | Chain::PlainHttp | Chain::MtlsGrpcWeb | Chain::PlainGrpcWeb => {
+        Chain::MtlsHttp
+        | Chain::MtlsDetected
+        | Chain::PlainHttp
+        | Chain::MtlsGrpcWeb
+        | Chain::PlainGrpcWeb => {
+            let names_client = chain.is_mtls() && chain != Chain::MtlsDetected;
             let checks = [peers::http_filter()]
                 .into_iter()
                 .chain(security::http_filters())
                 .collect();
 
             let mut manager = if Chain::GRPC_WEB.contains(&chain) {
-                grpc_web::manager(chain.is_mtls(), checks)
+                grpc_web::manager(names_client, checks)
             } else {
-                http_manager(APPLICATION, chain.is_mtls(), checks)
+                http_manager(APPLICATION, names_client, checks)
             };
 
-            if chain.is_mtls() && behavior.appends_client_certificate {
+            if names_client && behavior.appends_client_certificate {
                 client_certificate::append(&mut manager);
             }
 
@@ -233,11 +233,11 @@ pub(crate) fn http_proxy(manager: hcm::HttpConnectionManager) -> lds::Filter {
     )
 }
 
-/// Forwards requests. With mTLS, the header `x-forwarded-client-cert` contains the identity of the
+/// Forwards requests. With `names_client`, the header `x-forwarded-client-cert` contains the identity of the
 /// client; otherwise it is removed, because the client could have written anything.
 pub(crate) fn http_manager(
     cluster: &str,
-    is_mtls: bool,
+    names_client: bool,
     filters: Vec<hcm::HttpFilter>,
 ) -> hcm::HttpConnectionManager {
     let mutations = vec![
@@ -258,7 +258,7 @@ pub(crate) fn http_manager(
         ..rds::RouteConfiguration::default()
     };
 
-    let certificate = if is_mtls {
+    let certificate = if names_client {
         ForwardClientCertDetails::SanitizeSet
     } else {
         ForwardClientCertDetails::Sanitize
@@ -271,7 +271,7 @@ pub(crate) fn http_manager(
         route_specifier: Some(RouteSpecifier::RouteConfig(routes)),
         forward_client_cert_details: certificate.into(),
         local_reply_config: Some(mark_failures()),
-        set_current_client_cert_details: is_mtls.then(|| SetCurrentClientCertDetails {
+        set_current_client_cert_details: names_client.then(|| SetCurrentClientCertDetails {
             uri: true,
             ..SetCurrentClientCertDetails::default()
         }),

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use agent_data_plane::ServicePortId;
 use agent_envoy_api::envoy::config::core::v3::node::UserAgentVersionType;
 use agent_envoy_api::envoy::config::core::v3::{BuildVersion, Node};
+use agent_inject::scrape::{self, ScrapeTarget};
 use agent_ir::{Ir, Proxy, Role};
 use federation_model::{Namespace, ServiceId, ServiceName};
 use prost_types::value::Kind;
@@ -20,8 +21,8 @@ pub const MAX_NODE_ID: usize = 256;
 pub const MAX_INBOUND: usize = 64;
 /// The key of the settings in the node metadata.
 pub const METADATA_KEY: &str = "isthmus";
-/// The key of the flag for [`NodeInfo::has_telemetry`]. It is outside of the settings, where agents
-/// before 0.2 would reject it.
+/// The key of the flag for [`NodeInfo::has_telemetry`]. It is outside of the settings, because the
+/// agent rejects unknown keys there, also during a rollback.
 pub const TELEMETRY_KEY: &str = "isthmus_telemetry";
 /// The same for [`NodeInfo::keeps_client_address`].
 const ORIGINAL_SOURCE_KEY: &str = "isthmus_original_source";
@@ -39,6 +40,8 @@ pub struct NodeInfo {
     pub has_telemetry: bool,
     /// Whether the rules of its pod swap the addresses of its connections to the application.
     pub keeps_client_address: bool,
+    /// Where it reads the metrics of its application.
+    pub scrape_targets: Vec<ScrapeTarget>,
 }
 
 /// The settings of an Envoy, in its node metadata under `isthmus`.
@@ -173,12 +176,18 @@ impl NodeInfo {
             _ => None,
         };
 
+        let scrape_targets = match field(scrape::NODE_KEY).and_then(|it| it.kind.as_ref()) {
+            Some(Kind::StringValue(text)) => scrape::from_text(text).unwrap_or_default(),
+            _ => Vec::new(),
+        };
+
         Ok(Self {
             id: node.id.clone(),
             version,
             meta,
             has_telemetry: field(TELEMETRY_KEY).is_some(),
             keeps_client_address: field(ORIGINAL_SOURCE_KEY).is_some(),
+            scrape_targets,
         })
     }
 }

@@ -14,6 +14,7 @@ pub(crate) mod jwt;
 mod limits;
 mod log;
 pub(crate) mod logic;
+mod metrics;
 pub(crate) mod peers;
 mod rejected;
 mod rules;
@@ -35,6 +36,7 @@ use agent_envoy_api::envoy::extensions::filters::network::http_connection_manage
 use agent_envoy_api::envoy::extensions::filters::network::rbac::v3::Rbac as TcpFilter;
 use agent_envoy_api::envoy::extensions::filters::network::set_filter_state::v3::Config as Gate;
 use agent_envoy_api::envoy::extensions::filters::network::tcp_proxy::v3::TcpProxy;
+use agent_inject::scrape::ScrapeTarget;
 use agent_ir::memo::Cache;
 use agent_ir::{BackendId, ForwardedExports, Ir, Proxy, Role, TargetPorts};
 use agent_policy::{EffectivePolicies, ExportScopes, PolicySet, SecurityPolicies};
@@ -179,6 +181,7 @@ type PeerInput = (
     Option<Arc<ForwardedExports>>,
     PortSet,
 );
+type MetricsInput = (Option<Arc<PolicySet>>, Vec<ScrapeTarget>);
 type Input = (Arc<SecurityPolicies>, Arc<BTreeMap<String, BackendId>>);
 
 /// Compiles [`ConnectionChecks`] to filters, once for all Envoys with the same checks.
@@ -186,6 +189,7 @@ type Input = (Arc<SecurityPolicies>, Arc<BTreeMap<String, BackendId>>);
 pub(crate) struct SecurityFilters {
     peers: Cache<Arc<Trust>, PeerInput, ResourceSet>,
     policies: Cache<Input, Option<Arc<PolicySet>>, Resources>,
+    metrics: Cache<Arc<SecurityPolicies>, MetricsInput, ResourceSet>,
 }
 
 impl SecurityFilters {
@@ -224,6 +228,26 @@ impl SecurityFilters {
                 .get(input, set, |_| filters(ir, &checks.policies));
             snapshot.share(ResourceType::Extension, &filters);
         }
+    }
+
+    /// Adds the filter for the metrics that a sidecar reads from its application.
+    pub(crate) fn add_for_metrics(
+        &mut self,
+        proxy: Proxy<'_>,
+        targets: &[ScrapeTarget],
+        snapshot: &mut Snapshot,
+    ) {
+        if targets.is_empty() {
+            return;
+        }
+
+        let ir = proxy.ir;
+        let set = proxy.class().map(|class| ir.policies.set(&class));
+        let all = Arc::clone(&ir.policies.all);
+        let filter = self.metrics.get(all, (set, targets.to_vec()), |_| {
+            metrics::filter(&proxy.checks().policies, &ir.trust().trust_domain, targets)
+        });
+        snapshot.add(ResourceType::Extension, ResourceSet::clone(&filter));
     }
 }
 

@@ -20,8 +20,8 @@ use crate::demand::{DemandMeter, PROXY_INTERVAL, Reporter};
 
 pub use self::called::CalledImports;
 
-/// A denial outlasts the failure that the client's cluster reports for it.
-const DENIAL_LIFETIME: Duration = FAILURE_LIFETIME.saturating_add(Duration::from_secs(8));
+/// A denial or a reached limit outlasts the failure that the client's cluster reports for it.
+const CAUSE_LIFETIME: Duration = FAILURE_LIFETIME.saturating_add(Duration::from_secs(8));
 
 /// The traffic since it was last taken. Clones share it.
 #[derive(Debug, Clone, Default)]
@@ -40,6 +40,8 @@ struct Collected {
     failing: BTreeMap<ImportKey, Failing>,
     /// The denying policies and the time of the last denial, by export and client cluster.
     denials: BTreeMap<(ServiceId, ClusterId), (String, Instant)>,
+    /// The limits of east-west gateways, and when each was last reached.
+    reached_limits: BTreeMap<String, Instant>,
 }
 
 #[derive(Debug)]
@@ -163,7 +165,7 @@ impl TrafficCollector {
         }
 
         let known = &mut self.lock().denials;
-        known.retain(|_, (_, at)| at.elapsed() < DENIAL_LIFETIME);
+        known.retain(|_, (_, at)| at.elapsed() < CAUSE_LIFETIME);
 
         for (key, policies) in denials {
             let has_room = known.len() < MAX_IMPORTS || known.contains_key(&key);
@@ -178,8 +180,31 @@ impl TrafficCollector {
         let collected = self.lock();
         let all = collected.denials.iter();
 
-        all.filter(|(_, (_, at))| at.elapsed() < DENIAL_LIFETIME)
+        all.filter(|(_, (_, at))| at.elapsed() < CAUSE_LIFETIME)
             .map(|(key, (policies, _))| (key.clone(), policies.clone()))
+            .collect()
+    }
+
+    /// Records the limits for which an east-west gateway has refused connections.
+    pub fn add_reached_limits(&self, limits: impl Iterator<Item = String>) {
+        let known = &mut self.lock().reached_limits;
+        known.retain(|_, at| at.elapsed() < CAUSE_LIFETIME);
+
+        for limit in limits {
+            let has_room = known.len() < MAX_IMPORTS || known.contains_key(&limit);
+            if has_room && known.insert(limit, Instant::now()).is_none() {
+                self.failures_changed.notify_one();
+            }
+        }
+    }
+
+    /// The limits that east-west gateways have reached recently.
+    pub fn reached_limits(&self) -> Vec<String> {
+        let collected = self.lock();
+        let all = collected.reached_limits.iter();
+
+        all.filter(|(_, at)| at.elapsed() < CAUSE_LIFETIME)
+            .map(|(limit, _)| limit.clone())
             .collect()
     }
 

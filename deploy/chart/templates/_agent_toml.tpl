@@ -1,3 +1,5 @@
+{{- /* A restarting pod of release 0.5 reads this file during an upgrade, and takes an absent key for an unsafe default. So the file also has
+the defaults of this release, and the keys addresses and login_api_group. */}}
 {{- define "isthmus.agentToml" -}}
 cluster = {{ .Values.cluster | toJson }}
 clusterset = {{ .Values.clusterset | toJson }}
@@ -7,9 +9,7 @@ network = {{ toJson . }}
 {{- with .Values.region }}
 region = {{ toJson . }}
 {{- end }}
-{{- if eq (include "isthmus.newDefault" (list . .Values.podVips true)) "true" }}
-pod_vips = true
-{{- end }}
+pod_vips = {{ dig "podVips" true .Values.AsMap }}
 {{- with .Values.zone }}
 zone = {{ toJson . }}
 {{- end }}
@@ -36,17 +36,10 @@ recovery_file = "/etc/isthmus/recovery/ca"
 gateway_service = "isthmus-gateway"
 write = {{ .Values.agent.write }}
 {{- $imports := .Values.imports | default dict }}
-imports = { addresses = {{ dig "addresses" "auto" $imports | quote }}, keep_vips = {{ dig "keepVips" true $imports }}, direct = {{ dig "direct" false $imports }}
-{{- $preferZone := toString (dig "preferZone" "auto" $imports) }}
-{{- if or (eq $preferZone "true") (and (eq $preferZone "auto") (include "isthmus.hasDefaultAfter04" (list . "agent" "prefer_zone"))) }}, prefer_zone = true{{ end }}
+imports = { addresses = "clusterIP", direct = {{ dig "direct" false $imports }}, prefer_zone = {{ dig "preferZone" true $imports }}
 {{- with dig "createNamespaces" list $imports }}, create_namespaces = {{ toJson . }}{{ end }} }
-{{- with include "isthmus.exportByLabel" . }}
-export_by_label = {{ quote . }}
-{{- end }}
-{{- $loginGroup := dig "login" "apiGroup" "auto" .Values.AsMap }}
-{{- if or (eq $loginGroup "login.isthmus.dev") (and (eq $loginGroup "auto") (include "isthmus.hasDefaultAfter04" (list . "agent" "login_api_group"))) }}
+export_by_label = {{ include "isthmus.exportByLabel" . | quote }}
 login_api_group = "login.isthmus.dev"
-{{- end }}
 {{- if and (eq .Values.dns.coredns "manage") .Values.agent.write }}
 manage_coredns = true
 restart_coredns = {{ .Values.dns.restart }}
@@ -63,7 +56,7 @@ leaf_seconds = {{ int . }}
 {{- $isTls := or .Values.agent.ca.issuerRef (eq (.Values.agent.ca.format | default "") "tls") }}
 cert = "/etc/isthmus/ca/{{ if $isTls }}tls.crt{{ else }}cert-chain.pem{{ end }}"
 key = "/etc/isthmus/ca/{{ if $isTls }}tls.key{{ else }}ca-key.pem{{ end }}"
-{{- if and .Values.agent.ca.issuerRef (eq (include "isthmus.newDefault" (list . .Values.agent.ca.nameConstraints true)) "true") }}
+{{- if and .Values.agent.ca.issuerRef (dig "nameConstraints" true .Values.agent.ca) }}
 expect_name_constraints = true
 {{- end }}
 {{- end }}
@@ -91,12 +84,7 @@ pull_secrets = {{ toJson . }}
 resources.{{ $kind }}.{{ $name }} = {{ toString $amount | toJson }}
 {{- end }}
 {{- end }}
-{{- with include "isthmus.newDefault" (list . "auto" "50m") }}
-resources.default_cpu = {{ toJson . }}
-{{- end }}
-{{- with include "isthmus.newDefault" (list . .Values.sidecars.clientAddress "fixed") }}
-client_address = {{ toJson . }}
-{{- end }}
+client_address = {{ .Values.sidecars.clientAddress | default "fixed" | toJson }}
 {{- if .Values.sidecars.istio }}
 istio_annotations = true
 {{- end }}
@@ -148,7 +136,6 @@ topology.{{ snakecase $key }} = {{ toJson $value }}
 {{- if eq (toString .Values.semantics) "istio" }}
 gateways = {{ include "isthmus.inlineToml" (list "" (.Values.ingress.gateways | default list)) }}
 {{- end }}
-{{- /* An agent of the previous release rejects this key, so the default stays implicit. */}}
 {{- $defaultSelectors := list (dict "istio" "ingressgateway") (dict "istio" "egressgateway") }}
 {{- if and (hasKey .Values.ingress "sharedSelectors") (ne (toJson .Values.ingress.sharedSelectors) (toJson $defaultSelectors)) }}
 shared_selectors = [{{ range .Values.ingress.sharedSelectors }}{{ include "isthmus.inlineToml" (list "labels" .) }}, {{ end }}]
@@ -226,7 +213,6 @@ acme_zone = {{ toJson . }}
 {{ snakecase $key }} = {{ toJson $value }}
 {{- end }}
 {{- end }}
-{{- /* An agent of the previous release rejects this table, so the default stays implicit. */}}
 {{- if $globalDns.namespaces }}
 
 [global_hosts]
@@ -268,13 +254,8 @@ weight = {{ . }}
 {{- end }}
 {{- end }}
 
-{{- /* Empty for "off", because agents of release 0.4 reject the key. YAML reads an unquoted off as false. */}}
+{{- /* YAML reads an unquoted off as false. */}}
 {{- define "isthmus.exportByLabel" -}}
-{{- $value := toString (dig "exports" "byLabel" "auto" .Values.AsMap) }}
-{{- if not .Values.agent.write }}
-{{- else if has $value (list "namespaces" "services") }}
-{{- $value }}
-{{- else if and (eq $value "auto") (include "isthmus.hasDefaultAfter04" (list . "agent" "export_by_label")) }}
-{{- "namespaces" }}
-{{- end }}
+{{- $value := toString (dig "exports" "byLabel" "" .Values.AsMap) }}
+{{- if or (not .Values.agent.write) (eq $value "false") }}off{{ else }}{{ $value | default "namespaces" }}{{ end }}
 {{- end }}

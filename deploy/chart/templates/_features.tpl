@@ -22,7 +22,3 @@
 {{- define "isthmus.readsAllSecrets" -}}
 {{- if not (dig "secretNamespaces" list .Values.agent) }}true{{ end }}
 {{- end }}
-
-{{- define "isthmus.hasNameServerPods" -}}
-{{- if and (include "isthmus.hasGlobalDns" .) (eq (include "isthmus.newDefault" (list . .Values.globalDns.ownPods true)) "true") }}true{{ end }}
-{{- end }}

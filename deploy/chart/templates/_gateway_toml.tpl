@@ -19,9 +19,8 @@ http_listen = "{{ .Values.listenAddress }}:15020"
 {{- if dig "telemetry" "enabled" false .Values.AsMap }}
 standard_metrics = true
 {{- end }}
-{{- with include "isthmus.gatewayAccessLog" . }}
-access_log = {{ quote . }}
-{{- end }}
+{{- /* YAML reads an unquoted off as false. */}}
+access_log = {{ dig "accessLog" "errors" .Values.gateway | default "off" | quote }}
 {{- if dig "ambient" "machines" false .Values.AsMap }}
 machine_agent = "isthmus-agent.{{ .Release.Namespace }}.svc:15016"
 {{- end }}
@@ -37,15 +36,5 @@ max_connections = {{ int .Values.gateway.maxConnections }}
 {{- if $value }}
 {{ snakecase $key }} = {{ int $value }}
 {{- end }}
-{{- end }}
-{{- end }}
-
-{{- /* Empty for "off", because gateways of release 0.4 reject the key. YAML reads an unquoted off as false. */}}
-{{- define "isthmus.gatewayAccessLog" -}}
-{{- $value := toString (dig "gateway" "accessLog" "auto" .Values.AsMap) }}
-{{- if has $value (list "errors" "all") }}
-{{- $value }}
-{{- else if and (eq $value "auto") (include "isthmus.hasDefaultAfter04" (list . "gateway" "access_log")) }}
-{{- "errors" }}
 {{- end }}
 {{- end }}

@@ -8,7 +8,7 @@
 {{- $isPublished := eq $image.repository (index .Chart.Annotations "isthmus.dev/published-image" | default "") }}
 {{- if .Values.sidecars.captureImage }}
 {{- .Values.sidecars.captureImage }}
-{{- else if and $isPublished (not $image.tag) (not $image.digest) (include "isthmus.hasDefaultAfter04" (list . "agent" "-capture\"")) }}
+{{- else if and $isPublished (not $image.tag) (not $image.digest) }}
 {{- $image.repository }}:{{ .Chart.AppVersion }}-capture
 {{- else }}
 {{- include "isthmus.image" . }}
@@ -102,57 +102,15 @@ readinessProbe:
 {{ toJson $servers }}
 {{- end }}
 
-{{- /* Firewalls of managed clusters let the API server reach 10250, which is the kubelet's port in the network of a node. An upgrade keeps
-the port in use, because rules of the operator may name it. */}}
+{{- /* Firewalls of managed clusters let the API server reach 10250, which is the kubelet's port in the network of a node. */}}
 {{- define "isthmus.webhookPort" -}}
 {{- $port := int .Values.sidecars.webhookPort }}
 {{- if not $port }}
-{{- $port = 10250 }}
-{{- $agent := lookup "apps/v1" "Deployment" .Release.Namespace "isthmus-agent" }}
-{{- range dig "spec" "template" "spec" "containers" list $agent }}
-{{- range .ports }}{{ if eq (toString .name) "webhook" }}{{ $port = int .containerPort }}{{ end }}{{ end }}
-{{- end }}
-{{- if and .Values.agent.hostNetwork (eq $port 10250) }}{{ $port = 15017 }}{{ end }}
+{{- $port = ternary 15017 10250 (not (empty .Values.agent.hostNetwork)) }}
 {{- else if and .Values.agent.hostNetwork (eq $port 10250) }}
 {{- fail "with agent.hostNetwork, sidecars.webhookPort 10250 is the port of the kubelet: set another one, such as 15017" }}
 {{- end }}
 {{- $port }}
-{{- end }}
-
-{{- /* The release whose defaults apply. The ConfigMap of the agent records it; that of release 0.3 has no such annotation. */}}
-{{- define "isthmus.compatibilityVersion" -}}
-{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace "isthmus-agent" }}
-{{- if .Values.compatibilityVersion }}
-{{- .Values.compatibilityVersion }}
-{{- else if $installed }}
-{{- dig "metadata" "annotations" "isthmus.dev/compatibility-version" "0.3" $installed }}
-{{- else }}
-{{- "0.4" }}
-{{- end }}
-{{- end }}
-
-{{- /* A value whose default changed after release 0.3. The arguments are the context, the value, and what "auto" means since then.
-Empty for the earlier default, because the components of that release reject the keys. */}}
-{{- define "isthmus.newDefault" -}}
-{{- $value := index . 1 }}
-{{- if not (or (kindIs "invalid" $value) (eq (toString $value) "auto")) }}
-{{- $value }}
-{{- else if ne (include "isthmus.compatibilityVersion" (first .)) "0.3" }}
-{{- last . }}
-{{- end }}
-{{- end }}
-
-{{- /* Not empty if a default that is newer than release 0.4 applies: in a new installation, or if the installed configuration has its key.
-The arguments are the context, the component and the key. */}}
-{{- define "isthmus.hasDefaultAfter04" -}}
-{{- $root := first . }}
-{{- if not $root.Values.compatibilityVersion }}
-{{- $component := index . 1 }}
-{{- $installed := lookup "v1" "ConfigMap" $root.Release.Namespace (print "isthmus-" $component) }}
-{{- if or (not $installed) (contains (last .) (dig "data" (print $component ".toml") "" $installed)) }}
-{{- "true" }}
-{{- end }}
-{{- end }}
 {{- end }}
 
 {{- /* Otherwise AKS changes the selectors of the webhooks, and the next server-side apply has a conflict. */}}

@@ -7,12 +7,11 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "isthmus.labels" . | nindent 4 }}
+  {{- if and (include "isthmus.hasSidecars" .) (not .Values.sidecars.enabled) }}
   annotations:
-    isthmus.dev/compatibility-version: {{ include "isthmus.compatibilityVersion" . | quote }}
-    {{- if and (include "isthmus.hasSidecars" .) (not .Values.sidecars.enabled) }}
     # Another feature has enabled the webhook, so `isthmus check --connectivity` starts no pod with a sidecar.
     isthmus.dev/sidecars-implied: "true"
-    {{- end }}
+  {{- end }}
 data:
   agent.toml: |
     {{- include "isthmus.agentToml" . | nindent 4 }}
@@ -29,7 +28,7 @@ spec:
     app.kubernetes.io/name: isthmus-agent
   ports:
     - {name: grpc, port: 15012, targetPort: grpc}
-    {{- if include "isthmus.hasNameServerPods" . }}
+    {{- if include "isthmus.hasGlobalDns" . }}
     - {name: global-hosts, port: 15014, targetPort: http}
     {{- end }}
     {{- if dig "ambient" "machines" false .Values.AsMap }}
@@ -145,7 +144,7 @@ spec:
             {{- if and (include "isthmus.hasValidation" .) (not (include "isthmus.hasSidecars" .)) }}
             - {name: ISTHMUS_WEBHOOK_LISTEN, value: "{{ .Values.listenAddress }}:{{ include "isthmus.webhookPort" . }}"}
             {{- end }}
-            {{- if include "isthmus.hasNameServerPods" . }}
+            {{- if include "isthmus.hasGlobalDns" . }}
             - {name: ISTHMUS_SEPARATE_NAME_SERVER, value: "true"}
             {{- end }}
             # For `isthmus-agent check`. The root filesystem is read-only.
@@ -164,10 +163,6 @@ spec:
             - {name: dns, containerPort: 15053, protocol: UDP}
             - {name: dns-tcp, containerPort: 15053, protocol: TCP}
             - {name: http, containerPort: 15014}
-            {{- if and (include "isthmus.hasGlobalDns" .) (not (include "isthmus.hasNameServerPods" .)) }}
-            - {name: global-dns, containerPort: 15054, protocol: UDP}
-            - {name: global-dns-tcp, containerPort: 15054, protocol: TCP}
-            {{- end }}
             {{- if include "isthmus.hasValidation" . }}
             - {name: webhook, containerPort: {{ include "isthmus.webhookPort" . }}}
             {{- end }}

@@ -2,9 +2,7 @@
 http_listen = "{{ .Values.listenAddress }}:15020"
 max_connections = {{ int .Values.ambient.maxConnections }}
 access_log = {{ .Values.ambient.accessLog }}
-{{- with include "isthmus.newDefault" (list . .Values.ambient.clientAddress "original") }}
-client_address = {{ toJson . }}
-{{- end }}
+client_address = {{ .Values.ambient.clientAddress | default "original" | toJson }}
 [host.kubernetes]
 agent = "https://isthmus-agent.{{ .Release.Namespace }}.svc:15012"
 agent_ca = "/etc/isthmus/ca.pem"

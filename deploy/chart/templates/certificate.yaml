@@ -17,7 +17,7 @@ spec:
   secretName: {{ include "isthmus.caSecret" . }}
   secretTemplate:
     labels: {app.kubernetes.io/part-of: isthmus}
-  {{- if eq (include "isthmus.newDefault" (list . .Values.agent.ca.nameConstraints true)) "true" }}
+  {{- if dig "nameConstraints" true .Values.agent.ca }}
   nameConstraints:
     critical: true
     permitted: {dnsDomains: [svc, cluster.local], emailAddresses: [invalid]}

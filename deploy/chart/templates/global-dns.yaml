@@ -51,7 +51,7 @@ spec:
   externalTrafficPolicy: {{ $service.externalTrafficPolicy | default "Local" }}
   {{- end }}
   selector:
-    app.kubernetes.io/name: {{ if include "isthmus.hasNameServerPods" $ }}isthmus-global-dns{{ else }}isthmus-agent{{ end }}
+    app.kubernetes.io/name: isthmus-global-dns
   ports: {{ toJson $ports }}
 {{- end }}
 {{- end }}

@@ -11,7 +11,7 @@ acme_zone = {{ toJson . }}
 {{ snakecase $key }} = {{ toJson $value }}
 {{- end }}
 {{- end }}
-{{- if include "isthmus.hasNameServerPods" . }}
+{{- if include "isthmus.hasGlobalDns" . }}
 apiVersion: v1
 kind: ConfigMap
 metadata:

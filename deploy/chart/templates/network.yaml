@@ -29,7 +29,7 @@ spec:
         - ipBlock: {cidr: {{ quote . }}}
         {{- end }}
     {{- end }}
-    {{- if and (eq $name "isthmus-agent") (include "isthmus.hasNameServerPods" $root) }}
+    {{- if and (eq $name "isthmus-agent") (include "isthmus.hasGlobalDns" $root) }}
     - {from: [{podSelector: {matchLabels: {app.kubernetes.io/name: isthmus-global-dns}}}], ports: [{port: http}]}
     {{- end }}
     - ports: [{port: http}]
@@ -48,10 +48,8 @@ spec:
 {{- $ports = append $ports (dict "port" 15016) }}
 {{- end }}
 {{- $dnsPorts := list (dict "port" 15054) (dict "port" 15054 "protocol" "UDP") }}
-{{- if include "isthmus.hasNameServerPods" . }}
+{{- if include "isthmus.hasGlobalDns" . }}
 {{- include "isthmus.networkPolicy" (list . "isthmus-global-dns" $dnsPorts) }}
-{{- else if include "isthmus.hasGlobalDns" . }}
-{{- $ports = concat $ports $dnsPorts }}
 {{- end }}
 {{- include "isthmus.networkPolicy" (list . "isthmus-agent" $ports) }}
 {{- end }}

@@ -57,11 +57,10 @@ rules:
   - {apiGroups: [events.k8s.io], resources: [events], verbs: [create, patch]}
   {{- end }}
   {{- if .Values.agent.write }}
-  - {apiGroups: [""], resources: [services/status], verbs: [patch]}
   - {apiGroups: [multicluster.x-k8s.io], resources: [serviceexports/status, serviceimports/status], verbs: [patch]}
   - {apiGroups: [multicluster.x-k8s.io], resources: [serviceimports], verbs: [create, patch, delete]}
   - {apiGroups: [about.k8s.io], resources: [clusterproperties], verbs: [create, patch, delete]}
-  {{- if include "isthmus.exportByLabel" . }}
+  {{- if ne (include "isthmus.exportByLabel" .) "off" }}
   - {apiGroups: [multicluster.x-k8s.io], resources: [serviceexports], verbs: [create, delete]}
   {{- end }}
   {{- if dig "imports" "createNamespaces" list .Values.AsMap }}

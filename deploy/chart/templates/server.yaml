@@ -19,11 +19,11 @@ data:
     {{- else }}
     data_dir = "/var/lib/isthmus/server"
     {{- end }}
-    {{- if not (kindIs "invalid" .Values.server.maxOfflineDays) }}
-    max_offline_days = {{ int .Values.server.maxOfflineDays }}
+    {{- with .Values.server.maxOfflineDays }}
+    max_offline_days = {{ int . }}
     {{- end }}
-    {{- if kindIs "bool" .Values.server.drainsAreLastResort }}
-    drains_are_last_resort = {{ .Values.server.drainsAreLastResort }}
+    {{- if .Values.server.drainsAreLastResort }}
+    drains_are_last_resort = true
     {{- end }}
     declaration = "/etc/isthmus/declared/declared.json"
     api_listen = "{{ .Values.listenAddress }}:7400"

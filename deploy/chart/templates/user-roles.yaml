@@ -13,7 +13,7 @@ metadata:
   labels:
     {{- include "isthmus.labels" $ | nindent 4 }}
 rules:
-  - {apiGroups: [login.isthmus.dev, isthmus.dev], resources: [roles], resourceNames: [{{ quote $role }}], verbs: [use]}
+  - {apiGroups: [login.isthmus.dev], resources: [roles], resourceNames: [{{ quote $role }}], verbs: [use]}
   - {apiGroups: [certificates.k8s.io], resources: [certificatesigningrequests], verbs: [create, get]}
 {{- end }}
 {{- end }}

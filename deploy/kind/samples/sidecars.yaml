@@ -37,9 +37,8 @@ spec:
   selector: {app: web}
   ports:
     - {name: http, port: 80, targetPort: 8080}
-    # The sidecar must detect the protocol.
+    # The client's sidecar must detect the protocol.
     - {name: unnamed, port: 81, targetPort: 8080}
-    - {name: tcp, port: 82, targetPort: 8080, appProtocol: tcp}
 ---
 apiVersion: apps/v1
 kind: Deployment

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use east_west_gateway_route::pressure::MAX_READ;
+use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
@@ -36,9 +37,29 @@ pub enum Direction {
     ToClient,
 }
 
+/// What the close of a socket sends, also if the process is killed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Close {
+    /// A reset. The kernel discards the remaining data.
+    Reset,
+    /// The remaining data and a FIN.
+    Orderly,
+}
+
+impl Close {
+    /// Applies to the next close of `stream`.
+    pub fn set(self, stream: &TcpStream) {
+        let linger = match self {
+            Self::Reset => Some(Duration::ZERO),
+            Self::Orderly => None,
+        };
+        let _disconnected = SockRef::from(stream).set_linger(linger);
+    }
+}
+
 /// Makes the next close send a reset.
 pub fn reset(stream: &TcpStream) {
-    let _disconnected = stream.set_zero_linger();
+    Close::Reset.set(stream);
 }
 
 /// Copies in both directions until both sides have closed. When one side closes, the close is

@@ -7,13 +7,15 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use agent_data_plane::{DETECTION_TIME, ExpectedPeer, HTTP_ALPN};
-use east_west_gateway_route::ClientKey;
 use east_west_gateway_route::decide::{PREAMBLE_ALPN, PROXIED_ALPN, TUNNEL_ALPN};
 use east_west_gateway_route::health::Failure;
+use east_west_gateway_route::{ClientKey, RefusalReason};
 use federation_model::trust_domain::TrustDomain;
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};
 use federation_trust::verify::VerifiedPeer;
 use federation_trust::{SharedBundles, SharedIdentity, TrustError};
+use futures::TryFutureExt;
+use nix::errno::Errno;
 use rustls_pki_types::{InvalidDnsNameError, ServerName};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -26,6 +28,7 @@ pub mod hedge;
 pub mod race;
 
 mod authorizer;
+mod source_port;
 #[cfg(test)]
 mod tests;
 
@@ -54,6 +57,12 @@ pub enum DialError {
     /// The connection was refused or broke.
     #[error("connection failed")]
     Connect(#[source] io::Error),
+    /// Connections to the destination use all source ports.
+    #[error("no source port is free")]
+    NoSourcePort,
+    /// The process or the machine has reached its limit of open files.
+    #[error("too many open files")]
+    TooManyFiles,
     /// The peer has the wrong identity, or rejects ours.
     #[error("TLS handshake failed")]
     Handshake(#[source] io::Error),
@@ -81,10 +90,40 @@ impl DialError {
         match self {
             Self::TimedOut(_) | Self::HandshakeTimedOut(_) => Some(Failure::NoResponse),
             Self::Connect(_) | Self::Handshake(_) => Some(Failure::Refused),
-            Self::ServerName(_) | Self::NoIdentity | Self::Unverified | Self::Setup(_) => None,
+            Self::NoSourcePort
+            | Self::TooManyFiles
+            | Self::ServerName(_)
+            | Self::NoIdentity
+            | Self::Unverified
+            | Self::Setup(_) => None,
             Self::Shared(error) => error.failure(),
         }
     }
+
+    /// The limit of this gateway that has caused the error.
+    pub fn reached_limit(&self) -> Option<RefusalReason> {
+        match self {
+            Self::NoSourcePort => Some(RefusalReason::NoSourcePort),
+            Self::TooManyFiles => Some(RefusalReason::TooManyFiles),
+            Self::Shared(error) => error.reached_limit(),
+            _ => None,
+        }
+    }
+}
+
+impl From<io::Error> for DialError {
+    fn from(error: io::Error) -> Self {
+        if is_out_of_files(&error) {
+            return Self::TooManyFiles;
+        }
+        Self::Connect(error)
+    }
+}
+
+/// Whether the process or the machine has reached its limit of open files.
+pub fn is_out_of_files(error: &io::Error) -> bool {
+    let errno = error.raw_os_error().map(Errno::from_raw);
+    matches!(errno, Some(Errno::EMFILE | Errno::ENFILE))
 }
 
 /// Who sends the first data of a connection.
@@ -102,35 +141,56 @@ pub async fn connect_tcp(
     first: FirstData,
     limit: Duration,
 ) -> Result<TcpStream, DialError> {
-    connect_socket(new_socket(address)?, address, first, limit).await
+    connect_prepared(address, first, limit, |_| ()).await
 }
 
-/// A socket that can connect to `address`.
-pub fn new_socket(address: SocketAddr) -> Result<TcpSocket, DialError> {
-    let socket = if address.is_ipv4() {
-        TcpSocket::new_v4()
-    } else {
-        TcpSocket::new_v6()
-    };
-    socket.map_err(DialError::Connect)
+/// The same with a socket whose options `prepare` sets.
+pub async fn connect_prepared(
+    address: SocketAddr,
+    first: FirstData,
+    limit: Duration,
+    prepare: impl Fn(&TcpSocket),
+) -> Result<TcpStream, DialError> {
+    let socket = || new_socket(address, first).inspect(&prepare);
+    finish_connect(source_port::connect(socket, address), limit).await
 }
 
-/// The same with a socket that the caller has created.
+/// The same with a socket that the caller has created, and a source port that the kernel chooses.
 pub async fn connect_socket(
     socket: TcpSocket,
     address: SocketAddr,
     first: FirstData,
     limit: Duration,
 ) -> Result<TcpStream, DialError> {
-    if first == FirstData::Ours {
-        // The first data then also confirms the connection, which saves a packet.
-        let _slower = SockRef::from(&socket).set_tcp_quickack(false);
-    }
+    delay_acknowledgment(&socket, first);
+    finish_connect(socket.connect(address).err_into(), limit).await
+}
 
-    let stream = timeout(limit, socket.connect(address))
+fn new_socket(address: SocketAddr, first: FirstData) -> io::Result<TcpSocket> {
+    let socket = if address.is_ipv4() {
+        TcpSocket::new_v4()?
+    } else {
+        TcpSocket::new_v6()?
+    };
+    delay_acknowledgment(&socket, first);
+    Ok(socket)
+}
+
+/// If the first data is ours, it also confirms the connection, which saves a packet.
+fn delay_acknowledgment(socket: &TcpSocket, first: FirstData) {
+    if first == FirstData::Ours {
+        let _slower = SockRef::from(socket).set_tcp_quickack(false);
+    }
+}
+
+async fn finish_connect(
+    connecting: impl Future<Output = Result<TcpStream, DialError>>,
+    limit: Duration,
+) -> Result<TcpStream, DialError> {
+    // Boxed, because the task of a connection keeps the size of its largest state.
+    let stream = timeout(limit, Box::pin(connecting))
         .await
-        .map_err(|_elapsed| DialError::TimedOut(limit))?
-        .map_err(DialError::Connect)?;
+        .map_err(|_elapsed| DialError::TimedOut(limit))??;
     set_socket_options(&stream);
     Ok(stream)
 }

@@ -31,9 +31,9 @@ const MAX_UNVERIFIED_PER_SECOND: u32 = 10;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum AccessLogMode {
-    #[default]
     Off,
     /// Those that are denied, refused or interrupted.
+    #[default]
     Errors,
     All,
 }

@@ -66,7 +66,8 @@ pub struct Config {
     /// Whether `/metrics` has Istio's standard TCP metrics for pods without a sidecar.
     #[serde(default)]
     pub standard_metrics: bool,
-    /// Which connections get a line of JSON on standard output: `off`, `errors` or `all`.
+    /// Which connections get a line of JSON on standard output: `off`, `errors` (default) or
+    /// `all`.
     #[serde(default)]
     pub access_log: AccessLogMode,
     /// `host:port` of the agent's listener for virtual machines. Absent: the gateway serves none.

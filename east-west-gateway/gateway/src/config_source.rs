@@ -264,7 +264,7 @@ impl ConfigSource {
                 changed = self.egress.changed() => changed.map_err(|_| SessionError::StreamClosed)?,
                 () = probe_reporter.changed() => probe_reporter.report(&mut client).await,
                 _ = traffic_reports.tick() => {
-                    report_traffic(&self.proxy, &mut client).await;
+                    report_traffic(&self.name, &self.proxy, &mut client).await;
                     let previous_denial = std::mem::replace(&mut denial, self.proxy.local_clients.problem());
                     if !self.count_drained_connections() && denial == previous_denial {
                         continue;
@@ -281,6 +281,7 @@ impl ConfigSource {
         wire::WatchRequest {
             gateway: self.name.clone(),
             version: build_info::version().to_owned(),
+            // An agent of release 0.5 uses a feature only if its flag is set.
             selects_endpoints: true,
             accepts_patches: true,
             keeps_connections: self.proxy.relay_limits.idle > GATEWAY_CONNECTION_DURATION,
@@ -361,11 +362,12 @@ impl ConfigSource {
     }
 }
 
-/// Sends the traffic and the denials since the last report. They are lost if the agent does not
-/// respond.
-async fn report_traffic(proxy: &ProxyState, agent: &mut AgentClient) {
+/// Sends the traffic, the denials and the reached limits since the last report. They are lost if
+/// the agent does not respond.
+async fn report_traffic(name: &str, proxy: &ProxyState, agent: &mut AgentClient) {
     let request = wire::CalledRequest {
         denials: denials_to_wire(&proxy.denials.take()),
+        reached_limits: proxy.metrics.reached_limits.take(name),
         ..wire::CalledRequest::from(&proxy.traffic.take())
     };
 

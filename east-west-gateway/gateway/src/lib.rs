@@ -30,6 +30,7 @@ pub mod permits;
 pub mod probe;
 pub mod proxy_header;
 pub mod proxy_state;
+mod reached_limits;
 pub mod relay;
 pub mod reverse;
 pub mod status;

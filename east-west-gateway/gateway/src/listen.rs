@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_data_plane::machine::{AGENT_NAME, TUNNEL_NAME};
+use east_west_gateway_data_path::dial::is_out_of_files;
 use east_west_gateway_route::decide::offers_session;
 use east_west_gateway_route::forward::{Arrival, Destination, destination};
 use east_west_gateway_route::forwarded_handshake::is_lone_hello;
@@ -91,6 +92,12 @@ pub async fn accept(listener: &TcpListener, proxy: &ProxyState) -> Accepted {
             Ok((stream, client)) => return Accepted { stream, client },
             Err(error) => {
                 proxy.metrics.accept_failures.inc();
+                if is_out_of_files(&error) {
+                    proxy
+                        .metrics
+                        .reached_limits
+                        .record(RefusalReason::TooManyFiles);
+                }
                 tracing::warn!(%error, "cannot accept connections, retrying");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }

@@ -190,13 +190,10 @@ impl MachineAccess {
             .metrics
             .connection_opened(Direction::Ingress, Mode::Terminate);
         let bytes = proxy.metrics.bytes(Direction::Ingress);
-        let reset = |_client: &_, server: &_| relay::reset(server);
+        let set_close = |close: relay::Close, _client: &_, server: &_| close.set(server);
         let outcome = tokio::select! {
-            outcome = relay::relay(&mut client, &mut server, &bytes, &proxy.relay_limits, &mut tracked, reset) => outcome.label(),
-            _ = directory.wait_for(is_denied) => {
-                relay::reset(&server);
-                "no_longer_allowed"
-            }
+            outcome = relay::relay(&mut client, &mut server, &bytes, &proxy.relay_limits, &mut tracked, set_close) => outcome.label(),
+            _ = directory.wait_for(is_denied) => "no_longer_allowed",
         };
         proxy.metrics.connection_closed(outcome);
         Ok(())

@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::peers::traffic::PeerTraffic;
 use crate::probe::link::ProbeResult;
+use crate::reached_limits::ReachedLimits;
 
 /// Direction of a connection, as seen from the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -135,6 +136,8 @@ pub struct Bytes {
 #[derive(Debug, Clone)]
 pub struct Metrics {
     refused: Family<ReasonLabel, Counter>,
+    /// The limits among the reasons in `refused`.
+    pub(crate) reached_limits: ReachedLimits,
     connections: Family<ConnectionLabels, Counter>,
     active: Family<DirectionLabel, Gauge>,
     limit: Gauge,
@@ -170,6 +173,7 @@ impl Metrics {
     pub fn new(registry: &mut Registry) -> Self {
         let metrics = Self {
             refused: Family::default(),
+            reached_limits: ReachedLimits::default(),
             connections: Family::default(),
             active: Family::default(),
             limit: Gauge::default(),
@@ -314,6 +318,7 @@ impl Metrics {
 
     /// Counts a refused connection.
     pub fn connection_refused(&self, reason: RefusalReason) {
+        self.reached_limits.record(reason);
         self.refused
             .get_or_create(&ReasonLabel {
                 reason: reason.label(),

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::os::fd::AsFd;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use agent_data_plane::ServicePortId;
@@ -338,9 +338,8 @@ impl ProxyState {
         endpoint: SocketAddr,
         first: FirstData,
     ) -> Result<TcpStream, DialError> {
-        let socket = dial::new_socket(endpoint)?;
-        self.limit_socket(&socket);
-        dial::connect_socket(socket, endpoint, first, self.limits.dial()).await
+        let prepare = |socket: &_| self.limit_socket(socket);
+        dial::connect_prepared(endpoint, first, self.limits.dial(), prepare).await
     }
 
     /// Connects to the first endpoint that accepts, ejected ones last, and records the results.
@@ -362,24 +361,37 @@ impl ProxyState {
             Some((endpoint, MIN_ATTEMPT_DELAY))
         };
 
-        let record = |endpoint, outcome| match outcome {
+        let limit = OnceLock::new();
+        let record = |endpoint, outcome| self.record_dial(endpoint, outcome, &limit);
+        let dial = |endpoint| self.connect_locally(endpoint, first);
+        let connected = race(next, dial, record).await;
+        connected.ok_or_else(|| limit.into_inner().unwrap_or(RefusalReason::Unreachable))
+    }
+
+    /// A limit of this gateway says nothing about the endpoint, and is stored in `limit` instead.
+    fn record_dial(
+        &self,
+        endpoint: SocketAddr,
+        outcome: DialOutcome,
+        limit: &OnceLock<RefusalReason>,
+    ) {
+        let key = HealthKey::all_ports(endpoint);
+        match outcome {
             DialOutcome::Connected => self.health.record_success(None, endpoint),
             DialOutcome::Slow => {
-                self.health
-                    .record_failure(HealthKey::all_ports(endpoint), Failure::NoResponse);
+                self.health.record_failure(key, Failure::NoResponse);
             }
             DialOutcome::Failed(error) => {
                 self.metrics.dial_failures.inc();
+                if let Some(reason) = error.reached_limit() {
+                    limit.get_or_init(|| reason);
+                    return;
+                }
+
                 let failure = error.failure().unwrap_or(Failure::Refused);
-                self.health
-                    .record_failure(HealthKey::all_ports(endpoint), failure);
+                self.health.record_failure(key, failure);
                 tracing::debug!(%endpoint, error = %chain(&error), "endpoint unreachable");
             }
-        };
-
-        let dial = |endpoint| self.connect_locally(endpoint, first);
-        race(next, dial, record)
-            .await
-            .ok_or(RefusalReason::Unreachable)
+        }
     }
 }

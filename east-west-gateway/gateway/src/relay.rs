@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 pub mod flow;
 
-pub use east_west_gateway_data_path::copy::{Direction, reset};
+pub use east_west_gateway_data_path::copy::{Close, Direction, reset};
 pub use flow::{Activity, Flow};
 
 use crate::metrics::Bytes;
@@ -69,21 +69,23 @@ impl RelayOutcome {
     }
 }
 
-/// Relays between two connections. Unless both sides closed properly, `reset` resets them, so that
-/// truncated data does not look complete. For a connection with TLS, it is enough that it gets no
-/// `close_notify`.
+/// Relays between two connections. `set_close` applies to their sockets. These are reset until both
+/// sides have closed properly, so that truncated data does not look complete, also if the gateway
+/// is killed. TLS needs that too, because Envoy takes a FIN without `close_notify` for the end.
 pub async fn relay<C, S>(
     client: &mut C,
     server: &mut S,
     bytes: &Bytes,
     limits: &RelayLimits,
     tracked: &mut TrackedConnection,
-    reset: impl Fn(&C, &S),
+    set_close: impl Fn(Close, &C, &S),
 ) -> RelayOutcome
 where
     C: AsyncRead + AsyncWrite + Unpin,
     S: AsyncRead + AsyncWrite + Unpin,
 {
+    set_close(Close::Reset, client, server);
+
     let activity = Activity::new(tracked);
     let (up, down) = flows(&activity, bytes);
     let outcome = {
@@ -98,8 +100,8 @@ where
         run_with_limits(copy, &activity, limits, tracked).await
     };
 
-    if !matches!(outcome, RelayOutcome::Finished) {
-        reset(client, server);
+    if matches!(outcome, RelayOutcome::Finished) {
+        set_close(Close::Orderly, client, server);
     }
 
     outcome
@@ -159,10 +161,10 @@ async fn finish_exchange(
     }
 }
 
-/// Resets both sides.
-pub fn reset_both(client: &TcpStream, server: &TcpStream) {
-    reset(client);
-    reset(server);
+/// Sets the close of both sides.
+pub fn close_both(close: Close, client: &TcpStream, server: &TcpStream) {
+    close.set(client);
+    close.set(server);
 }
 
 #[cfg(test)]

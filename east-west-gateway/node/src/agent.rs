@@ -6,7 +6,7 @@ use std::convert::Infallible;
 use std::pin::pin;
 use std::time::Duration;
 
-use agent_ambient::{Changes, PROTOCOL_VERSION};
+use agent_ambient::{Changes, OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION};
 use agent_api::node::IssueRequest;
 use agent_api::node::node_control_client::NodeControlClient;
 use agent_api::{MAX_LOCAL_MESSAGE_BYTES, NODE_PROTOCOL};
@@ -15,6 +15,7 @@ use east_west_gateway_data_path::renewal::{self, RenewalError};
 use federation_kit::backoff::Backoff;
 use federation_kit::exit::chain;
 use federation_kit::renewal::RenewalSchedule;
+use federation_model::release::UPGRADE_FIRST;
 use federation_trust::{BundleSet, Lifetime, PeerError};
 use futures::StreamExt;
 use tokio::sync::{oneshot, watch};
@@ -36,6 +37,11 @@ enum SessionError {
     Update(#[from] serde_json::Error),
     #[error("the agent needs version {0} of the protocol; upgrade this proxy")]
     Version(u32),
+    #[error(
+        "the release of the agent is too old for this proxy; {}",
+        UPGRADE_FIRST
+    )]
+    OldAgent,
     #[error("the agent closed the stream")]
     Closed,
     #[error("the CA file of the agent was replaced")]
@@ -127,6 +133,9 @@ impl Session<'_> {
                     let update = update?.ok_or(SessionError::Closed)?;
                     if update.version > PROTOCOL_VERSION {
                         return Err(SessionError::Version(update.version));
+                    }
+                    if update.version < OLDEST_PROTOCOL_VERSION {
+                        return Err(SessionError::OldAgent);
                     }
                     self.apply(serde_json::from_slice(&update.changes)?);
                     if sequence.replace(update.sequence).is_none() {

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use agent_inject::ClientAddress;
-use agent_inject::ambient::rules::{SWAPPED, TO_APPLICATION};
+use agent_inject::ambient::rules::SWAPPED;
 use agent_inject::client_address::CLIENTS;
 use east_west_gateway_data_path::copy::reset;
 use east_west_gateway_data_path::dial::{DialError, FirstData, connect_socket, set_socket_options};
@@ -36,7 +36,6 @@ pub(crate) async fn connect(
     let source = match client_address {
         ClientAddress::Original => client,
         ClientAddress::Fixed => CLIENTS.address_for(application.ip()),
-        ClientAddress::Pod => return connect_from_pod(proxy, application, first).await,
     };
 
     let socket = || {
@@ -53,21 +52,6 @@ pub(crate) async fn connect(
     reset(&stream);
     SockRef::from(&stream)
         .set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE))
-        .map_err(DialError::Connect)?;
-    Ok(stream)
-}
-
-/// Without NAT, the connection needs no keepalive.
-async fn connect_from_pod(
-    proxy: &PodProxy,
-    application: SocketAddr,
-    first: FirstData,
-) -> Result<TcpStream, DialError> {
-    let stream = proxy
-        .connect(application, TO_APPLICATION, first, NO_TIMEOUT)
-        .await?;
-    SockRef::from(&stream)
-        .set_keepalive(false)
         .map_err(DialError::Connect)?;
     Ok(stream)
 }

@@ -22,12 +22,16 @@ pub(crate) struct Config {
     #[serde(default)]
     pub(crate) access_log: bool,
     /// What applications see as the address of their clients, unless their pod has an annotation:
-    /// `original`, `fixed` or `pod` (default).
-    #[serde(default)]
+    /// `original` (default) or `fixed`.
+    #[serde(default = "default_client_address")]
     pub(crate) client_address: ClientAddress,
     /// The table `kubernetes`, which the chart writes, or `machine`, which `isthmus-node join`
     /// writes.
     pub(crate) host: Host,
+}
+
+fn default_client_address() -> ClientAddress {
+    ClientAddress::Original
 }
 
 /// Where the proxy runs.

@@ -52,7 +52,7 @@ impl Handshake {
         let Some(waypoint) = &member.waypoint else {
             return Hop::Direct;
         };
-        match (&self.content, waypoint.is_http(port)) {
+        match (&self.content, member.is_http(port)) {
             _ if waypoint.server_name == self.server_name => Hop::FromWaypoint,
             (Content::Http, None | Some(true)) | (Content::Unknown, Some(true)) => Hop::ToWaypoint,
             _ => Hop::NotHttp,
@@ -64,10 +64,7 @@ impl Handshake {
     pub(crate) fn needs_late_detection(&self, member: &Member, port: u16) -> bool {
         matches!(self.content, Content::Unknown)
             && self.hop(member, port) == Hop::NotHttp
-            && member
-                .waypoint
-                .as_ref()
-                .is_some_and(|waypoint| waypoint.is_http(port).is_none())
+            && member.is_http(port).is_none()
     }
 
     fn offers(&self, name: &str) -> bool {
@@ -120,7 +117,7 @@ pub(crate) async fn accept(
         || waypoint.is_some_and(|waypoint| waypoint.server_name == handshake.server_name);
     if !is_mesh_tls {
         let needs_detection =
-            !bytes.is_empty() && waypoint.is_some_and(|waypoint| waypoint.is_http(port).is_none());
+            !bytes.is_empty() && waypoint.is_some() && member.is_http(port).is_none();
         if is_tls {
             handshake.content = Content::Tls;
         } else if needs_detection && detect_http(&mut stream, &mut bytes).await? {

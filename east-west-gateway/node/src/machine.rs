@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use agent_data_plane::machine::Probe;
 use agent_data_plane::sidecars::PortSet;
+use agent_inject::ambient::denials::Denials;
 use agent_inject::ambient::rules::{self, LocalAddresses, Redirection};
 use agent_inject::options::PodOptions;
 use east_west_gateway_data_path::agent::AgentEndpoint;
@@ -171,6 +172,7 @@ impl Machine {
             outbound_port,
             probe_secret: None,
             probe_ports: &[].into(),
+            denials: &Denials::default(),
         };
 
         let rules = rules::redirect(redirection);

@@ -13,6 +13,8 @@ mod application;
 mod cni;
 mod config;
 mod connection;
+mod datagram_filter;
+mod denials;
 mod handshake;
 mod handshake_limit;
 mod inbound;

@@ -3,6 +3,7 @@
 
 mod dialer;
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use agent_ambient::Route;
@@ -20,6 +21,10 @@ pub(crate) use self::dialer::{Dialer, STEP_TIMEOUT};
 use crate::connection::{Accepted, Connection, NO_TIMEOUT, PodProxy};
 use crate::refusals::{self, Subject};
 use crate::stream::plain;
+
+const NOT_IN_REGISTRY: &str = "REGISTRY_ONLY allows an ambient pod only Services and pods of the \
+    mesh; give the pod a sidecar and a ServiceEntry, or list the address in its annotation \
+    isthmus.dev/exclude-outbound-ips";
 
 pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
     let Accepted {
@@ -39,6 +44,10 @@ pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
         .route(&proxy.pod.name, destination);
 
     let connected = match route {
+        None if !allows_unrouted(&proxy, destination.ip()) => {
+            connection.fail(RefusalReason::PolicyDenied, NOT_IN_REGISTRY);
+            return;
+        }
         None => {
             let server = proxy
                 .connect(destination, TO_PEER, FirstData::Unknown, NO_TIMEOUT)
@@ -105,6 +114,12 @@ pub(crate) async fn serve(proxy: Arc<PodProxy>, accepted: Accepted) {
             "the service has no ready endpoint",
         ),
     }
+}
+
+fn allows_unrouted(proxy: &PodProxy, destination: IpAddr) -> bool {
+    let member = Arc::clone(&proxy.pod.access.borrow().member);
+    let config = proxy.node.config.borrow();
+    config.allows_unrouted(&member, destination)
 }
 
 /// The peer can be a local waypoint, which forwards to the active cluster.

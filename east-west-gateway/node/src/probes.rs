@@ -52,6 +52,7 @@ mod tests {
         let secret = |node: &tempfile::TempDir, uid: &str, address: u8| {
             let addresses = vec![[10, 0, 0, address].into()];
             let mut pod = PodConfig {
+                datagram_policy: None,
                 name: String::new(),
                 addresses,
                 network: Default::default(),

@@ -19,6 +19,7 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
 use crate::config::KubernetesConfig;
+use crate::datagram_filter::DatagramFilter;
 use crate::ownership::Ownership;
 use crate::probes::ProbeKey;
 use crate::sandbox::Sandbox;
@@ -48,6 +49,8 @@ pub(crate) struct Reconciler {
     plugin_failure: Option<String>,
     /// By the UID of the pod.
     sandboxes: BTreeMap<String, Sandbox>,
+    /// The pods with a sidecar, by their UID.
+    filters: BTreeMap<String, DatagramFilter>,
     /// Whether another process may have written the rules of the node.
     is_takeover: bool,
     ready: Option<ReadinessGate>,
@@ -72,6 +75,7 @@ impl Reconciler {
             tested: None,
             plugin_failure: None,
             sandboxes: BTreeMap::new(),
+            filters: BTreeMap::new(),
             is_takeover: true,
             ready: Some(ready),
         })
@@ -103,6 +107,7 @@ impl Reconciler {
 
         let pods = self.node.config.borrow().pods.clone();
         self.sandboxes.retain(|uid, _| pods.contains_key(uid));
+        self.filters.retain(|uid, _| pods.contains_key(uid));
         let mut results = Vec::new();
         let of_node = self.write_rules(&pods, &mut results).err();
         self.report_self_test(self.plugin_failure.clone());
@@ -172,6 +177,9 @@ impl Reconciler {
             .map_err(|error| format!("lock_dir: {error}"))?;
         if turn.as_ref().is_none_or(|turn| turn.is_takeover) {
             self.sandboxes.values_mut().for_each(Sandbox::forget_rules);
+            self.filters
+                .values_mut()
+                .for_each(DatagramFilter::forget_rules);
             self.is_takeover = true;
             self.plugin_failure = None;
         }
@@ -183,11 +191,15 @@ impl Reconciler {
             .locate(pods)
             .and_then(|running| self.prepare(pods, &running, &key));
 
+        let federation = self.node.config.borrow().federation.clone();
         for (uid, pod) in pods {
-            let Some(sandbox) = self.sandboxes.get_mut(uid) else {
-                continue;
-            };
-            results.push((&pod.name, sandbox.reconcile(&self.node, pod, &key)));
+            if let Some(sandbox) = self.sandboxes.get_mut(uid) {
+                results.push((&pod.name, sandbox.reconcile(&self.node, pod, &key)));
+            } else if let Some(filter) = self.filters.get_mut(uid)
+                && let Some(federation) = &federation
+            {
+                results.push((&pod.name, filter.reconcile(pod, federation)));
+            }
         }
 
         result
@@ -196,15 +208,8 @@ impl Reconciler {
     /// Follows the network namespaces of the pods, and returns the pods that have a process. Without
     /// a pause process, as with CRI-O, a pod has none between two containers.
     fn locate(&mut self, pods: &Pods) -> Result<BTreeSet<String>, String> {
-        // Without its address, clients would not know that a pod accepts mTLS.
-        let needs_rules = |pod: &PodConfig| {
-            !pod.addresses.is_empty()
-                && (pod.member.is_some()
-                    || pod.network.waits_for_rules
-                    || pod.network.is_redirected())
-        };
         let wanted = valid_uids(pods, |uid, pod| {
-            self.sandboxes.contains_key(uid) || needs_rules(pod)
+            self.sandboxes.contains_key(uid) || needs_sandbox(pod) || pod.datagram_policy.is_some()
         });
 
         let response = self.setup.call(Request::Locate(wanted))?;
@@ -213,9 +218,15 @@ impl Reconciler {
         for (PodUid(uid), descriptor) in response.located.into_iter().zip(response.descriptors) {
             let network =
                 Network::from_descriptor(descriptor).map_err(|error| error.to_string())?;
-            match self.sandboxes.get_mut(&uid) {
-                Some(sandbox) => sandbox.follow(network),
-                None => drop(self.sandboxes.insert(uid.clone(), Sandbox::new(network))),
+            if let Some(sandbox) = self.sandboxes.get_mut(&uid) {
+                sandbox.follow(network);
+            } else if pods.get(&uid).is_some_and(|pod| needs_sandbox(pod)) {
+                self.sandboxes.insert(uid.clone(), Sandbox::new(network));
+            } else if let Some(filter) = self.filters.get_mut(&uid) {
+                filter.follow(network);
+            } else {
+                self.filters
+                    .insert(uid.clone(), DatagramFilter::new(network));
             }
             running.insert(uid);
         }
@@ -250,6 +261,12 @@ impl Reconciler {
             .rules_failure
             .map_or(Ok(()), |error| Err(format!("node: {error}")))
     }
+}
+
+/// Without the address of a pod, clients would not know that it accepts mTLS.
+fn needs_sandbox(pod: &PodConfig) -> bool {
+    !pod.addresses.is_empty()
+        && (pod.member.is_some() || pod.network.waits_for_rules || pod.network.is_redirected())
 }
 
 fn valid_uids(pods: &Pods, selects: impl Fn(&str, &PodConfig) -> bool) -> BTreeSet<PodUid> {

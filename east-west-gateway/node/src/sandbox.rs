@@ -8,10 +8,12 @@ use std::time::{Duration, Instant};
 
 use agent_ambient::PodConfig;
 use agent_data_plane::sidecars::PortSet;
+use agent_inject::ambient::denials::Denials;
 use agent_inject::ambient::rules::{self, LocalAddresses, Redirection};
 use agent_inject::options::{PodOptions, inbound_ports};
 use federation_kit::netns::Network;
 
+use crate::denials;
 use crate::listener::Listeners;
 use crate::probes::ProbeKey;
 use crate::state::Node;
@@ -30,6 +32,18 @@ pub(crate) fn addresses_to_list(network: &Network) -> io::Result<Option<BTreeSet
         return Ok(None);
     }
     network.addresses().map(Some)
+}
+
+/// The options in the annotations of a pod.
+pub(crate) fn pod_options(config: &PodConfig) -> PodOptions {
+    let annotations = &config.network.annotations;
+    PodOptions::parse_existing(annotations).unwrap_or_else(|error| {
+        tracing::warn!(pod = config.name, %error, "ignoring invalid exclusions");
+        PodOptions {
+            inbound_ports: inbound_ports(annotations).unwrap_or_else(|_| PortSet::all()),
+            ..PodOptions::default()
+        }
+    })
 }
 
 #[derive(Debug)]
@@ -132,6 +146,7 @@ impl Sandbox {
             return Ok(None);
         };
 
+        let federation = Arc::clone(&pod.access.borrow().federation);
         let listeners = match self
             .listeners
             .take()
@@ -143,16 +158,13 @@ impl Sandbox {
 
         let listeners = self.listeners.insert(listeners);
 
-        let annotations = &config.network.annotations;
-        let options = PodOptions::parse(annotations).unwrap_or_else(|error| {
-            tracing::warn!(pod = config.name, %error, "ignoring invalid exclusions");
-            PodOptions {
-                inbound_ports: inbound_ports(annotations).unwrap_or_else(|_| PortSet::all()),
-                ..PodOptions::default()
-            }
-        });
-
+        let options = pod_options(config);
         listeners.set_client_address(options.client_address);
+
+        let denials = match &config.member {
+            Some(member) => denials::find(member, &federation, &options, &self.network)?,
+            None => Denials::default(),
+        };
 
         let probe_ports = &config.network.probe_ports;
         Ok(Some(rules::redirect(&Redirection {
@@ -162,6 +174,7 @@ impl Sandbox {
             outbound_port: listeners.outbound_port,
             probe_secret: Some(key.secret(config)),
             probe_ports,
+            denials: &denials,
         })))
     }
 

@@ -5,6 +5,7 @@ use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::time::Duration;
 
+use agent_inject::ambient::denials::Denials;
 use agent_inject::ambient::rules::{self, LocalAddresses, ProbeSecret, Redirection, TO_PEER};
 use agent_inject::options::PodOptions;
 use federation_kit::netns::Network;
@@ -26,6 +27,7 @@ pub(crate) fn run() -> Result<(), String> {
         outbound_port: PORT,
         probe_secret: Some(secret),
         probe_ports: &[1].into(),
+        denials: &Denials::default(),
     });
 
     let probed = [
@@ -108,6 +110,7 @@ mod tests {
                     outbound_port: PORT,
                     probe_secret: None,
                     probe_ports: &BTreeSet::new(),
+                    denials: &Denials::default(),
                 });
                 pod.nft(&rules)
             };

@@ -22,8 +22,8 @@ use serde::{Deserialize, Serialize};
 use crate::cni::{Containerd, Plugin};
 use crate::config::KubernetesConfig;
 
-/// The socket of `isthmus-node setup`. Without it, the proxy does that work itself. It is no key of
-/// the file, because pods of release 0.3 read the new file during an upgrade.
+/// The environment variable with the socket of `isthmus-node setup`. Without it, the proxy does
+/// that work itself.
 const SOCKET_VARIABLE: &str = "ISTHMUS_SETUP_SOCKET";
 /// Timeout of each read and write. A request can wait for containerd and for `nft`.
 const TIMEOUT: Duration = Duration::from_secs(20);

@@ -1,8 +1,8 @@
 //! The two sides of a connection.
 
+use east_west_gateway_data_path::copy::Close;
 use east_west_gateway_data_path::prefixed::PrefixedIo;
 use east_west_gateway_data_path::tunnel::TunnelStream;
-use socket2::SockRef;
 use tokio::net::TcpStream;
 use tokio_util::either::Either;
 
@@ -51,5 +51,5 @@ pub(crate) fn close_server(server: &Server) {
 }
 
 fn close(socket: &Socket) {
-    let _disconnected = SockRef::from(socket.get_ref()).set_linger(None);
+    Close::Orderly.set(socket.get_ref());
 }

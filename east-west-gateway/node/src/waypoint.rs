@@ -65,10 +65,12 @@ pub(crate) async fn connect(
             .description(&access.federation.trust.cluster);
         let peer = connection.peer.as_ref();
         let host = connection.service.as_ref().map(|(_, host)| &**host);
+        let is_http = access.member.is_http(inbound.destination.port()) == Some(true);
 
         server
             .write_all(&header(
                 &access.member.id,
+                is_http,
                 &workload,
                 peer,
                 host,
@@ -85,10 +87,11 @@ pub(crate) async fn connect(
     Ok(server)
 }
 
-/// The PROXY header that describes the client. `workload` is the description of the `pod`, and
-/// `host` the name of its first Service.
+/// The PROXY header that describes the client. `is_http` says whether the port accepts only HTTP.
+/// `workload` is the description of the `pod`, and `host` the name of its first Service.
 fn header(
     pod: &SpiffeId,
+    is_http: bool,
     workload: &str,
     peer: Option<&VerifiedPeer>,
     host: Option<&str>,
@@ -96,6 +99,13 @@ fn header(
     source_port: u16,
 ) -> io::Result<Vec<u8>> {
     let client = inbound.client.as_ref();
+
+    // Where the client chooses the protocol, it could send `x-forwarded-client-cert` past the
+    // waypoint. So the application must not come to trust that header there.
+    let mut certificate = None;
+    if is_http {
+        certificate = client.map(|client| format!("By={pod};URI={client}"));
+    }
 
     // After routing, the peer is the waypoint.
     let description = peer
@@ -113,10 +123,7 @@ fn header(
 
     let records = [
         (Record::Identity, client.map(ToString::to_string)),
-        (
-            Record::Certificate,
-            client.map(|client| format!("By={pod};URI={client}")),
-        ),
+        (Record::Certificate, certificate),
         (
             Record::ServerName,
             client.map(|_| inbound.server_name.clone()),
@@ -164,6 +171,7 @@ mod tests {
         let pod = parse("spiffe://east.lab/ns/demo/sa/web");
         let header = header(
             &pod,
+            true,
             "web:demo:::web:latest:east:",
             None,
             None,

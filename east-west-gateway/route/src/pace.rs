@@ -16,7 +16,8 @@ const MAX_RARELY_PINGED: u32 = 9;
 /// The time between two rare pings. It is below that of TCP keepalive, which would add packets.
 const RARE_PINGS: Duration = Duration::from_secs(25);
 
-/// So many probe intervals fit into the 90 s after which release 0.4 closes a probe's connection.
+/// How many probe intervals a connection with frequent pings lasts. The responding gateway limits
+/// the duration of a connection, and the number of its messages.
 const INTERVALS_PER_CONNECTION: u32 = 8;
 
 /// The schedule of the probes of one address.

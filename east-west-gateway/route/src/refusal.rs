@@ -74,13 +74,17 @@ pub enum RefusalReason {
     NoEndpoint,
     /// No endpoint or target is reachable.
     Unreachable,
+    /// The gateway has no free source port for the upstream.
+    NoSourcePort,
+    /// The gateway has reached its limit of open files.
+    TooManyFiles,
     /// The client disconnected before a target was connected.
     ClientClosed,
 }
 
 impl RefusalReason {
     /// All reasons, in the order in which they can occur.
-    pub const ALL: [Self; 36] = [
+    pub const ALL: [Self; 38] = [
         Self::NoSni,
         Self::InvalidName,
         Self::UnknownSubset,
@@ -116,6 +120,8 @@ impl RefusalReason {
         Self::NotReady,
         Self::NoEndpoint,
         Self::Unreachable,
+        Self::NoSourcePort,
+        Self::TooManyFiles,
         Self::ClientClosed,
     ];
 
@@ -157,6 +163,8 @@ impl RefusalReason {
             Self::NotReady => "not_ready",
             Self::NoEndpoint => "no_endpoint",
             Self::Unreachable => "unreachable",
+            Self::NoSourcePort => "no_source_port",
+            Self::TooManyFiles => "too_many_files",
             Self::ClientClosed => "client_closed",
         }
     }

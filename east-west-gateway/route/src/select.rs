@@ -26,19 +26,20 @@ impl<'a> Candidates<'a> {
     pub fn new(route: &'a ExportedPort, subset: &str) -> Result<Self, RefusalReason> {
         let selector = EndpointSelector::parse(subset);
         let endpoints = match &selector {
-            Some(selector) => {
-                let matching = route
-                    .traits
-                    .iter()
-                    .filter(|(_, traits)| selector.matches(traits));
-                matching.map(|(address, _)| *address).collect()
+            Some(selector) => selected_by(route, selector),
+            None => {
+                let all = route.endpoints_of(subset);
+                let mut all = Vec::from_iter(all.ok_or(RefusalReason::UnknownSubset)?.clone());
+                if subset.is_empty() {
+                    all.retain(|it| {
+                        !route
+                            .traits
+                            .get(it)
+                            .is_some_and(EndpointTraits::is_subset_only)
+                    });
+                }
+                all
             }
-            None => route
-                .endpoints_of(subset)
-                .ok_or(RefusalReason::UnknownSubset)?
-                .iter()
-                .copied()
-                .collect(),
         };
 
         Ok(Self {
@@ -118,6 +119,22 @@ impl<'a> Candidates<'a> {
     fn traits(&self, address: &SocketAddr) -> Option<&EndpointTraits> {
         self.route.traits.get(address)
     }
+}
+
+/// An endpoint for subsets only is no substitute for an ordinary one.
+fn selected_by(route: &ExportedPort, selector: &EndpointSelector) -> Vec<SocketAddr> {
+    let matching = route.traits.iter().filter(|(_, it)| selector.matches(it));
+    let (subset_only, ordinary): (Vec<_>, Vec<_>) =
+        matching.partition(|(_, it)| it.is_subset_only());
+
+    let names_subset = selector.labels.as_ref().is_none_or(|it| !it.is_empty());
+    let is_named = subset_only.iter().any(|(_, it)| it.id == selector.id);
+    let endpoints = if names_subset && (is_named || ordinary.is_empty()) {
+        [subset_only, ordinary].concat()
+    } else {
+        ordinary
+    };
+    endpoints.into_iter().map(|(address, _)| *address).collect()
 }
 
 #[cfg(test)]

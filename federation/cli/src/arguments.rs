@@ -348,8 +348,7 @@ pub enum Verb {
     },
     /// List exported services with their VIP, ports and exporting clusters.
     ///
-    /// Pods use the VIP only with the chart value imports.addresses=vip.
-    /// `kubectl get serviceimports` shows the addresses in a cluster.
+    /// Pods use a ClusterIP instead of the VIP. `kubectl get serviceimports` shows these addresses.
     #[command(after_help = SERVICES_EXAMPLES)]
     Services {
         /// Include services that no cluster exports any more. They keep their VIP for up to a day.
@@ -389,7 +388,7 @@ pub enum Verb {
     /// List the drains, with their traffic, expiry and remaining connections.
     #[command(after_help = drain::DRAINS_EXAMPLES)]
     Drains,
-    /// Explain, simulate or rehearse failover between clusters.
+    /// Simulate or rehearse failover between clusters.
     #[command(subcommand)]
     Failover(FailoverCommand),
     /// List, add, promote or remove federation servers.

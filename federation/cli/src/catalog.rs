@@ -30,11 +30,8 @@ pub struct CatalogView {
     pub throughput: BTreeMap<(ClusterId, ClusterId), u64>,
     /// The calls of each cluster's clients. Only commands that use them read them.
     pub demand: Demand,
-    /// The drains of clusters, services and zones. Absent if they were not read, or if the servers
-    /// have a release before 0.3.
-    pub drains: Option<Vec<ActiveDrain>>,
-    /// Whether a simulated drain is no fence. Only simulations read it.
-    pub drains_are_last_resort: bool,
+    /// The drains of clusters, services and zones. Only commands that use them read them.
+    pub drains: Vec<ActiveDrain>,
 }
 
 impl CatalogView {
@@ -91,7 +88,6 @@ impl CatalogView {
         routing.complete_drains(
             self.drains
                 .iter()
-                .flatten()
                 .map(|it| (&it.cluster, &it.scope, &it.drain)),
         );
 

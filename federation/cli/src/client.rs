@@ -12,12 +12,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use federation_api::federation::StatusResponse;
 use federation_client::admin_streams::StreamError;
 use federation_client::{AdminClient, ClientError, OutdatedCatalog, Servers, Timing};
 use federation_model::ClusterId;
+use federation_model::release::{UPGRADE_FIRST, is_too_old};
 use federation_trust::authorize::FederationServers;
 use federation_trust::bundle_set::bundle_from_pem;
-use federation_trust::pem::text_of_file;
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};
 use federation_trust::{BundleSet, Identity, SharedBundles, SharedIdentity};
 use futures::future::join_all;
@@ -27,7 +28,6 @@ use tokio::time::timeout;
 use tonic::Code;
 use zeroize::Zeroizing;
 
-pub use self::failover::demand_from_traffic;
 use crate::arguments::ConnectionArgs;
 use crate::catalog::CatalogView;
 use crate::diagnose::{self, OperatorCertificate};
@@ -39,8 +39,6 @@ use crate::saved_login::{self, SavedLogin};
 
 /// The pod of the federation server in a cluster.
 pub(crate) const SERVER_POD: &str = "isthmus-server-0";
-/// The reason of a failure if a server has an earlier release.
-pub(crate) const NOT_UPGRADED: &str = "not_upgraded";
 /// The reason of a failure if this machine knows no server.
 pub(crate) const NOT_CONFIGURED: &str = "not_configured";
 /// A saved server that accepts no connection within this time is reached through a forwarded port.
@@ -225,6 +223,15 @@ impl Client {
         }
     }
 
+    /// Reads the status of the first server that responds. Fails if its release is too old.
+    pub async fn status(&self) -> Result<StatusResponse, Failure> {
+        let status = self.call(self.admin.status()).await?;
+        if is_too_old(&status.version) {
+            return Err(outdated_servers());
+        }
+        Ok(status)
+    }
+
     /// Reads the whole catalog, or the part that cluster `visible_to` may see.
     pub async fn catalog(&self, visible_to: Option<&ClusterId>) -> Result<CatalogView, Failure> {
         let catalog = self.call(self.admin.catalog(visible_to)).await?;
@@ -298,17 +305,9 @@ pub(crate) async fn accepts_connections(address: &str) -> bool {
 }
 
 fn read(dir: &Path, name: &str) -> Result<Zeroizing<String>, Failure> {
-    let path = dir.join(name);
-    let unreadable = |cause: &dyn Error| {
-        Failure::new(
-            Kind::Usage,
-            format!("cannot read {}: {cause}", path.display()),
-        )
-        .hint("--identity needs a directory with cert.pem, key.pem and ca.pem")
-    };
-
-    let bytes = std::fs::read(&path).map_err(|error| unreadable(&error))?;
-    text_of_file(bytes).map_err(|error| unreadable(&error))
+    crate::verbs::ca::read(&dir.join(name)).map_err(|failure| {
+        failure.hint("--identity needs a directory with cert.pem, key.pem and ca.pem")
+    })
 }
 
 /// Chooses the exit code and hint for an error of the gRPC client.
@@ -342,14 +341,14 @@ pub fn client_failure(error: &ClientError) -> Failure {
     }
 }
 
-/// The servers lack a call.
-pub(crate) fn outdated_servers() -> Failure {
+/// A server lacks a call, or reports a version that is too old.
+fn outdated_servers() -> Failure {
     Failure::new(
         Kind::Refused,
-        "the federation servers have an earlier release, which lacks this command or option",
+        "the release of a federation server is too old for this command",
     )
-    .hint("upgrade the servers: isthmus upgrade")
-    .with_reason(NOT_UPGRADED)
+    .hint(UPGRADE_FIRST)
+    .with_reason("not_upgraded")
 }
 
 /// An error and its causes in one line.

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use federation_model::printable;
 use tokio::signal::ctrl_c;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -109,9 +110,9 @@ impl Failure {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "error: {}", self.cause)?;
+        writeln!(f, "error: {}", printable::lines(&self.cause))?;
         match &self.hint {
-            Some(hint) => writeln!(f, "hint: {hint}"),
+            Some(hint) => writeln!(f, "hint: {}", printable::lines(hint)),
             None => Ok(()),
         }
     }

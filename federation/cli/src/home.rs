@@ -16,6 +16,7 @@ use serde_json::Value;
 use crate::arguments::ConnectionArgs;
 use crate::failure::{Failure, Kind};
 use crate::kubectl::{Cluster, authenticate};
+use crate::setup::removed_values;
 use crate::verbs::ca::OutputDir;
 
 const FILE: &str = "clusterset.json";
@@ -90,11 +91,18 @@ impl Home {
     /// Without a file, the clusterset has no clusters.
     pub(crate) fn load(&self) -> Result<Clusterset, Failure> {
         let path = self.0.join(FILE);
-        match fs::read(&path) {
-            Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| unusable(&path, &error)),
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Clusterset::default()),
-            Err(error) => Err(unusable(&path, &error)),
-        }
+        let bytes = match fs::read(&path) {
+            Ok(bytes) => bytes,
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Clusterset::default()),
+            Err(error) => return Err(unusable(&path, &error)),
+        };
+
+        let saved: Clusterset =
+            serde_json::from_slice(&bytes).map_err(|error| unusable(&path, &error))?;
+        Ok(Clusterset {
+            values: removed_values::migrate(saved.values),
+            ..saved
+        })
     }
 
     /// Changes the file. Several commands can run at the same time.
@@ -213,4 +221,25 @@ fn unusable(path: &Path, error: &dyn std::error::Error) -> Failure {
         format!("cannot use {}: {error}", path.display()),
     )
     .hint("correct the file, or select another directory with --home")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn homes_of_releases_0_2_and_0_3_keep_their_clusters_and_servers() {
+        let recorded = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/installations");
+
+        for release in ["0.2", "0.3"] {
+            let saved = Home(recorded.join(release)).load().unwrap();
+            let servers = saved.servers().into_iter();
+            let servers = Vec::from_iter(servers.map(|(it, cluster)| (it.id, &*cluster.context)));
+
+            assert_eq!(servers, [(1, "kind-east"), (2, "kind-west")], "{release}");
+            assert_eq!(saved.name, "lab");
+            assert_eq!(saved.system_namespace(None), "isthmus-system");
+            assert_eq!(saved.values["image"]["tag"], "kind");
+        }
+    }
 }

@@ -20,6 +20,7 @@ mod diagnose;
 mod enforcement;
 pub mod failure;
 mod home;
+mod input;
 mod json;
 mod kubectl;
 mod kubernetes;

@@ -277,7 +277,11 @@ impl Migration {
 /// files, which Helm reads.
 pub(crate) fn values_of_file(path: &Path) -> Option<Value> {
     // A pipe can be read only once.
-    let bytes = path.is_file().then(|| std::fs::read(path).ok())??;
+    if !path.is_file() {
+        return None;
+    }
+
+    let bytes = crate::input::read(path, agent_manifests::limits::MAX_FILE_BYTES).ok()?;
     let input = Input::from_files(&[(String::new(), bytes)]);
     if !input.sources.iter().any(releases::is_unambiguous) {
         return None;

@@ -3,9 +3,9 @@
 use std::fmt::Display;
 use std::io::Write;
 
-use federation_model::Rate;
 pub use federation_model::ids::format_unix_seconds;
 pub use federation_model::reported_status::format_age;
+use federation_model::{Rate, printable};
 use serde::{Serialize, Serializer};
 
 use crate::arguments::Format;
@@ -49,11 +49,8 @@ pub fn print_frame(report: &impl Report, format: Format, clears: bool) -> Result
         }
     };
 
-    write_unless_closed(
-        [if clears { "\x1b[H\x1b[2J" } else { "" }, &text]
-            .concat()
-            .as_bytes(),
-    )
+    let clear = if clears { "\x1b[H\x1b[2J" } else { "" };
+    write_unless_closed([clear, &printable::lines(&text)].concat().as_bytes())
 }
 
 /// Writes to standard output. A closed pipe (`| head`) is not a failure.
@@ -74,7 +71,7 @@ fn write_unless_closed(bytes: &[u8]) -> Result<bool, Failure> {
 /// Writes a line of progress or a warning to standard error. A closed pipe is ignored; `eprintln!`
 /// would panic.
 pub fn note(line: impl Display) {
-    let _ = writeln!(std::io::stderr(), "{line}");
+    let _ = writeln!(std::io::stderr(), "{}", printable::lines(&line.to_string()));
 }
 
 /// Formats a Unix time in milliseconds as RFC 3339, to the second.
@@ -139,14 +136,7 @@ impl Table {
 
     /// Adds a row. Empty cells are shown as a dash.
     pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
-        let or_dash = |cell: String| {
-            if cell.is_empty() {
-                "-".to_owned()
-            } else {
-                cell
-            }
-        };
-        self.rows.push(cells.into_iter().map(or_dash).collect());
+        self.rows.push(cells.into_iter().map(format_cell).collect());
     }
 
     /// Formats the table with two spaces between columns and no trailing spaces.
@@ -175,6 +165,13 @@ impl Table {
 
         text
     }
+}
+
+fn format_cell(cell: String) -> String {
+    if cell.is_empty() {
+        return "-".to_owned();
+    }
+    printable::line(&cell).into_owned()
 }
 
 #[cfg(test)]

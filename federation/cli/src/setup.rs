@@ -20,6 +20,7 @@ pub(crate) mod offline_root;
 pub(crate) mod platforms;
 pub(crate) mod preflight;
 pub(crate) mod probes;
+pub(crate) mod removed_values;
 pub(crate) mod rollout;
 pub(crate) mod sealed_ca;
 pub(crate) mod server;

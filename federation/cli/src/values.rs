@@ -25,7 +25,6 @@ pub(crate) struct Values {
     pub(crate) servers: Vec<String>,
     pub(crate) connectivity: Connectivity,
     pub(crate) http_proxy: HttpProxy,
-    pub(crate) imports: Imports,
     pub(crate) image: Image,
     pub(crate) manual_url: String,
     pub(crate) network_policy: Switch,
@@ -80,13 +79,6 @@ pub(crate) struct Connectivity {
 pub(crate) struct HttpProxy {
     pub(crate) url: String,
     pub(crate) existing_secret: String,
-}
-
-#[derive(Debug, Clone, Default, Deserialize)]
-#[cfg_attr(test, derive(serde::Serialize))]
-#[serde(default)]
-pub(crate) struct Imports {
-    pub(crate) addresses: String,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]

@@ -144,9 +144,6 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             .await
         }
         Verb::Explain(arguments) => explain::run(&connection, arguments, output).await,
-        Verb::Failover(FailoverCommand::Explain { target, from }) => {
-            without_servers::explain(&connection, &target.parse()?, &from, output).await
-        }
         Verb::Dns(command) => dns::run(&connection, command, output).await,
         Verb::Drain(arguments) => drain::drain(&connection, &arguments, output).await,
         Verb::Undrain(arguments) => drain::undrain(&connection, &arguments, output).await,

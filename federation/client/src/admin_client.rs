@@ -54,8 +54,6 @@ pub struct CreatedToken {
     pub token: String,
     /// When the token expires.
     pub expires: UnixMillis,
-    /// Whether the servers have applied [`TokenOptions::replace`].
-    pub replace: bool,
 }
 
 /// The options of a new join token.
@@ -363,7 +361,6 @@ impl AdminClient {
         Ok(CreatedToken {
             token: response.token,
             expires: UnixMillis(response.expires_unix_millis),
-            replace: response.replace,
         })
     }
 

@@ -1,5 +1,4 @@
-//! Calls of operators for drains, demand and global hosts. For servers of an earlier release, see
-//! [`ClientError::is_unimplemented`].
+//! Calls of operators for drains, demand and global hosts.
 
 use federation_api::federation as wire;
 use federation_api::federation::admin_client::AdminClient as AdminStub;

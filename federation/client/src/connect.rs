@@ -154,7 +154,7 @@ pub(crate) async fn first_response<T, F: Future<Output = Result<T, ClientError>>
                     "request failed, trying the next server"
                 );
 
-                // Callers fall back to an earlier call, also while another server is down.
+                // The operator must learn of a server that is too old, also while another is down.
                 last = last
                     .filter(|last| last.is_unimplemented())
                     .or(Some(Box::new(error)));

@@ -19,7 +19,7 @@ pub enum ClientError {
     Unreachable {
         /// The tried addresses.
         tried: Vec<String>,
-        /// The error of the last one, unless an earlier server lacks the call.
+        /// The error of the last one, unless another server lacks the call.
         #[source]
         last: Box<Self>,
     },
@@ -136,7 +136,7 @@ impl ClientError {
         )
     }
 
-    /// Whether the call failed because a server has an earlier release that lacks it.
+    /// Whether the call failed because a server is too old to have it.
     pub fn is_unimplemented(&self) -> bool {
         match self {
             Self::Unreachable { last, .. } => last.is_unimplemented(),

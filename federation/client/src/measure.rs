@@ -18,7 +18,6 @@ use crate::publish::Publication;
 /// What the other clusters leave to this cluster, from the response to its last measurements.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReceivedRooms {
-    /// Empty if the server has a release before 0.3.
     pub rooms: Rooms,
     /// When the response arrived.
     pub received_at: Instant,

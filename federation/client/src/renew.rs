@@ -174,7 +174,7 @@ fn servers_since(lease: &LeaseStatus, earliest: Instant) -> &[String] {
     if is_current { &lease.servers } else { &[] }
 }
 
-/// Servers of release 0.1 report empty lists.
+/// An empty list means that there is no current report.
 fn differs<T: PartialEq>(reported: &[T], known: &[T]) -> bool {
     !reported.is_empty() && reported != known
 }

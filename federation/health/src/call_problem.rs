@@ -419,10 +419,6 @@ impl fmt::Display for CallProblem {
                 f,
                 "the link between {clusters} is down: {effect} for {services} from {callers}"
             ),
-            Cause::CallerOutdated => write!(
-                f,
-                "the release of {callers} cannot reach {clusters} (no inbound address): {effect} for {services}; upgrade {callers}"
-            ),
             Cause::NoRelay => write!(
                 f,
                 "no relay leads from {callers} to {clusters}, and neither side has an inbound address: {effect} for {services}; \
@@ -438,20 +434,17 @@ impl fmt::Display for CallProblem {
                 "the failover policy of {callers} allows no relay that leads to {clusters}: {effect} for {services}; add the region \
                  of a relay to allowedRegions"
             ),
-            // Servers of release 0.3 name only the exporters.
-            Cause::DirectLinkCut if self.callers.iter().all(|it| self.clusters.contains(it)) => {
-                write!(
-                    f,
-                    "the direct link between {clusters} is cut: a relay carries the traffic for {services}"
-                )
-            }
             Cause::DirectLinkCut => write!(
                 f,
-                "the direct link from {callers} to {clusters} is cut: a relay carries the traffic for {services}"
+                "the direct link between {clusters} is cut: a relay carries the traffic for {services}"
             ),
             Cause::PolicyDenied => write!(
                 f,
                 "an AuthorizationPolicy in {clusters} denies connections from {callers} to {services}"
+            ),
+            Cause::GatewayFull => write!(
+                f,
+                "an east-west gateway of {clusters} is at a limit: connections from {callers} to {services} fail"
             ),
             Cause::NotExported => write!(
                 f,

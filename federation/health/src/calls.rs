@@ -1,5 +1,7 @@
 //! Health of the calls from one cluster to one service.
 
+mod cause;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -15,6 +17,8 @@ use federation_model::shared_map::SharedMap;
 use federation_model::traffic::failure::TrafficUnit;
 use serde::Serialize;
 
+pub use self::cause::Cause;
+use crate::FailureKind;
 use crate::measurements::ClusterSignals;
 
 /// Percentage of ready endpoints below which the failover plan moves traffic to other clusters.
@@ -34,55 +38,6 @@ pub enum HealthState {
     Healthy,
 }
 
-/// Why calls are not healthy. If several causes apply, the first one is reported.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Cause {
-    /// No gateway of the cluster runs.
-    NoGateway,
-    /// The gateways of the exporting cluster do not respond to the calling one.
-    GatewaysUnreachable,
-    /// The same, although they respond to other clusters, or neither cluster reaches the other.
-    LinkDown,
-    /// The exporting cluster has no inbound address, and the calling one has a release before 0.3,
-    /// which connects only directly.
-    CallerOutdated,
-    /// Neither cluster has an inbound address, and the exporting one has no usable relay.
-    NoRelay,
-    /// The exporting cluster has no inbound address and no usable relay, and the calling one
-    /// accepts no reverse sessions.
-    NoInternalPort,
-    /// Only relays lead to the exporting cluster, and the failover policy allows none of their
-    /// regions.
-    RelayNotAllowed,
-    /// An AuthorizationPolicy of the exporting cluster denies the connections.
-    PolicyDenied,
-    /// Connections fail, according to the gateways and Envoys of the calling cluster.
-    ConnectionsFail,
-    /// Requests fail, according to the Envoys of the calling cluster.
-    RequestsFail,
-    /// The exporting cluster has no ready endpoint.
-    NoReadyEndpoints,
-    /// Clients still use a service that is no longer exported to their cluster.
-    NotExported,
-    /// The active cluster does not export the service to the calling one.
-    ActiveNotExported,
-    /// All exporting clusters are drained.
-    Drained,
-    /// The failover policy of the calling cluster allows none of the exporting clusters.
-    NotAllowed,
-    /// Too few endpoints are ready.
-    FewReadyEndpoints,
-    /// The direct link to the exporting cluster is cut, and a relay replaces it.
-    DirectLinkCut,
-    /// The agent of the exporting cluster is disconnected: its endpoints may have changed.
-    ExporterDisconnected,
-    /// The agent of the calling cluster is disconnected: its measurements are missing.
-    CallerDisconnected,
-    /// A cause that this version does not know.
-    Other,
-}
-
 impl HealthState {
     /// All states.
     pub const ALL: [Self; 4] = [Self::Down, Self::Degraded, Self::Unknown, Self::Healthy];
@@ -95,71 +50,6 @@ impl HealthState {
             Self::Unknown => "unknown",
             Self::Healthy => "healthy",
         }
-    }
-}
-
-impl Cause {
-    /// All causes.
-    pub const ALL: [Self; 20] = [
-        Self::NoGateway,
-        Self::GatewaysUnreachable,
-        Self::LinkDown,
-        Self::CallerOutdated,
-        Self::NoRelay,
-        Self::NoInternalPort,
-        Self::RelayNotAllowed,
-        Self::PolicyDenied,
-        Self::ConnectionsFail,
-        Self::RequestsFail,
-        Self::NoReadyEndpoints,
-        Self::NotExported,
-        Self::ActiveNotExported,
-        Self::Drained,
-        Self::NotAllowed,
-        Self::FewReadyEndpoints,
-        Self::DirectLinkCut,
-        Self::ExporterDisconnected,
-        Self::CallerDisconnected,
-        Self::Other,
-    ];
-
-    /// The name in JSON and metrics.
-    pub fn code(self) -> &'static str {
-        match self {
-            Self::NoGateway => "no_gateway",
-            Self::GatewaysUnreachable => "gateways_unreachable",
-            Self::LinkDown => "link_down",
-            Self::CallerOutdated => "caller_outdated",
-            Self::NoRelay => "no_relay",
-            Self::NoInternalPort => "no_internal_port",
-            Self::RelayNotAllowed => "relay_not_allowed",
-            Self::PolicyDenied => "policy_denied",
-            Self::ConnectionsFail => "connections_fail",
-            Self::RequestsFail => "requests_fail",
-            Self::NoReadyEndpoints => "no_ready_endpoints",
-            Self::NotExported => "not_exported",
-            Self::ActiveNotExported => "active_not_exported",
-            Self::Drained => "drained",
-            Self::NotAllowed => "not_allowed",
-            Self::FewReadyEndpoints => "few_ready_endpoints",
-            Self::DirectLinkCut => "direct_link_cut",
-            Self::ExporterDisconnected => "exporter_disconnected",
-            Self::CallerDisconnected => "caller_disconnected",
-            Self::Other => "other",
-        }
-    }
-
-    /// Whether it is about the link between two clusters, and about neither of them.
-    pub fn is_about_link(self) -> bool {
-        matches!(self, Self::LinkDown | Self::DirectLinkCut)
-    }
-
-    /// The cause with this name.
-    pub fn from_code(code: &str) -> Self {
-        Self::ALL
-            .into_iter()
-            .find(|cause| cause.code() == code)
-            .unwrap_or(Self::Other)
     }
 }
 
@@ -211,12 +101,6 @@ impl fmt::Display for CallHealth {
                 write!(f, "the east-west gateways of {clusters} do not respond")
             }
             Some(Cause::LinkDown) => write!(f, "the link to {clusters} is down"),
-            Some(Cause::CallerOutdated) => {
-                write!(
-                    f,
-                    "the release of the client cluster cannot reach {clusters} (no inbound address)"
-                )
-            }
             Some(Cause::NoRelay) => write!(f, "no relay leads to {clusters} (no inbound address)"),
             Some(Cause::NoInternalPort) => {
                 write!(
@@ -233,6 +117,9 @@ impl fmt::Display for CallHealth {
                     f,
                     "an AuthorizationPolicy in {clusters} denies the connections"
                 )
+            }
+            Some(Cause::GatewayFull) => {
+                write!(f, "an east-west gateway of {clusters} is at a limit")
             }
             Some(Cause::NotExported) => f.write_str("the service is no longer exported to it"),
             Some(Cause::ConnectionsFail) if self.clusters.is_empty() => {
@@ -398,6 +285,14 @@ impl CallerView<'_> {
                 return Some(CallHealth::new(state, Cause::PolicyDenied, denying, None));
             }
 
+            let exporters = exports.iter().map(|export| &export.cluster);
+            let on_path: BTreeSet<&ClusterId> = exporters.chain([self.cluster]).collect();
+            let full = on_path.into_iter().filter(|it| self.has_full_gateway(it));
+            let full: Vec<ClusterId> = full.cloned().collect();
+            if !full.is_empty() {
+                return Some(CallHealth::new(state, Cause::GatewayFull, full, None));
+            }
+
             let cause = match failure.unit {
                 TrafficUnit::Connections => Cause::ConnectionsFail,
                 TrafficUnit::Requests => Cause::RequestsFail,
@@ -432,6 +327,11 @@ impl CallerView<'_> {
 
         let exporters = exports.iter().map(|export| &export.cluster);
         exporters.filter(denies).cloned().collect()
+    }
+
+    fn has_full_gateway(&self, cluster: &ClusterId) -> bool {
+        let signals = self.signals.get(cluster);
+        signals.is_some_and(|it| it.failures.contains_key(&FailureKind::GatewayLimitReached))
     }
 
     /// Whether the calls of the cluster are healthy if all exports of `exporters` are
@@ -534,10 +434,12 @@ impl CallerView<'_> {
                 .get(service)?
                 .get(&export.cluster)?;
 
-            if self.denying_clusters(service, &[export]).is_empty() {
-                obstacle(Cause::ConnectionsFail, Some(*since))
-            } else {
+            if !self.denying_clusters(service, &[export]).is_empty() {
                 obstacle(Cause::PolicyDenied, Some(*since))
+            } else if self.has_full_gateway(&export.cluster) {
+                obstacle(Cause::GatewayFull, Some(*since))
+            } else {
+                obstacle(Cause::ConnectionsFail, Some(*since))
             }
         };
 

@@ -36,7 +36,7 @@ pub struct Diagnostics {
     pub missing_namespaces: BTreeSet<Namespace>,
     /// Only of the exports to which connections fail.
     pub target_ports: BTreeMap<ServiceId, BTreeSet<PortMapping>>,
-    /// `None` from a release before 0.4.
+    /// `None` if the agent has not reported it.
     pub ca_issuer: Option<CaIssuer>,
     pub denials: Denials,
     pub export_notes: Vec<ExportNote>,
@@ -87,7 +87,7 @@ pub struct CaIssuer {
     /// The key identifier of the root, in hex.
     pub root_key_id: String,
     /// The name constraints of the CA and its issuers, as text; empty if there are none. `None`
-    /// from a release before 0.5.
+    /// if the agent has not reported them.
     pub name_constraints: Option<String>,
 }
 

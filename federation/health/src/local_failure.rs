@@ -58,11 +58,13 @@ pub enum FailureKind {
     /// Clients reach the pods of an active cluster directly, so no promotion closes their
     /// connections.
     ConnectionsDirect,
+    /// An east-west gateway has refused connections because of a limit of its own.
+    GatewayLimitReached,
 }
 
 impl FailureKind {
     /// All kinds.
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 22] = [
         Self::WatchesFailing,
         Self::WritesRejected,
         Self::DnsNotForwarded,
@@ -84,6 +86,7 @@ impl FailureKind {
         Self::ZoneWithoutGateway,
         Self::FailoverRestricted,
         Self::ConnectionsDirect,
+        Self::GatewayLimitReached,
     ];
 
     /// The code in JSON, metrics and messages.
@@ -110,6 +113,7 @@ impl FailureKind {
             Self::ZoneWithoutGateway => "zone_without_gateway",
             Self::FailoverRestricted => "failover_restricted",
             Self::ConnectionsDirect => "connections_direct",
+            Self::GatewayLimitReached => "gateway_limit_reached",
         }
     }
 
@@ -159,6 +163,9 @@ impl FailureKind {
             Self::FailoverRestricted => format!("clients in {cluster} cannot fail over"),
             Self::ConnectionsDirect => {
                 format!("a promotion cannot close all connections in {cluster}")
+            }
+            Self::GatewayLimitReached => {
+                format!("an east-west gateway of {cluster} refuses connections")
             }
             Self::LinkLossy => format!("{cluster} avoids a link that loses packets"),
         }

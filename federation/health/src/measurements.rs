@@ -116,9 +116,9 @@ pub struct LinkSample {
     pub reachable: bool,
     /// The 50th, 90th and 99th percentile of recent round trips in microseconds, if measured.
     pub round_trip_micros: Option<[u32; 3]>,
-    /// The shortest of these round trips. `None` from releases before 0.5.
+    /// The shortest of these round trips, if measured.
     pub min_micros: Option<u32>,
-    /// The time since the last one. `None` from releases before 0.5.
+    /// The time since the last one, if measured.
     pub age_ms: Option<u32>,
     /// Failed probes among the recent ones.
     pub loss_percent: u8,

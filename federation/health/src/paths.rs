@@ -35,7 +35,6 @@ impl CallerView<'_> {
         let mut paths = exporter.paths_from(caller, self.clusters);
         let needs_relay = match paths.first() {
             Some(path) => path.relay().is_some(),
-            None if caller.connectivity.is_none() => return Some(Cause::CallerOutdated),
             None if caller.gateways_for(exporter).is_none() => return Some(Cause::NoRelay),
             None => return Some(Cause::NoInternalPort),
         };
@@ -72,15 +71,15 @@ pub fn unusable_relays(cluster: &Cluster, clusters: &SharedMap<ClusterId, Cluste
             ));
         };
 
-        let cause = match &relay.connectivity {
-            _ if relay.relays_for(cluster) => return None,
-            None => "has an earlier release; upgrade it",
-            Some(connectivity) if !connectivity.is_relay => {
-                "has not opted in; set connectivity.relay there"
-            }
-            Some(_) => {
-                "lacks an inbound address or an internal port; add it, or name another relay"
-            }
+        if relay.relays_for(cluster) {
+            return None;
+        }
+
+        let has_opted_in = relay.connectivity.as_ref().is_some_and(|it| it.is_relay);
+        let cause = if has_opted_in {
+            "lacks an inbound address or an internal port; add it, or name another relay"
+        } else {
+            "has not opted in; set connectivity.relay there"
         };
 
         Some(format!("{id} {cause}"))

@@ -33,6 +33,7 @@ pub mod readiness;
 pub mod renewal;
 pub mod request_headers;
 pub mod signal;
+pub mod state_file;
 pub mod tasks;
 pub mod telemetry;
 pub mod token_bucket;

@@ -1,5 +1,7 @@
 //! The network namespaces of pods.
 
+mod connections;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -14,6 +16,8 @@ use std::thread;
 use nix::ifaddrs::getifaddrs;
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
+
+pub use self::connections::AcceptedConnection;
 
 /// The number of a network namespace.
 pub type NetworkId = u64;

@@ -1,9 +1,14 @@
 //! Log output: one line per event on standard error, as text or JSON.
 
+use std::fmt;
 use std::io::IsTerminal;
 use std::str::FromStr;
 
+use federation_model::printable;
+use tracing::field::Field;
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::field::MakeExt;
+use tracing_subscriber::fmt::format::{Writer, debug_fn};
 use tracing_subscriber::util::SubscriberInitExt;
 
 /// Default filters for noisy libraries; the user's filter can override them. openraft logs each
@@ -82,6 +87,7 @@ pub fn init(args: &LogArgs) -> Result<(), TelemetryError> {
     match args.log_format {
         LogFormat::Text => lines
             .with_ansi(std::io::stderr().is_terminal())
+            .fmt_fields(debug_fn(write_field).delimited(" "))
             .finish()
             .try_init(),
         LogFormat::Json => lines
@@ -94,9 +100,34 @@ pub fn init(args: &LogArgs) -> Result<(), TelemetryError> {
     .map_err(TelemetryError)
 }
 
+/// Writes a field of a text line. Values come from files and peers, and must not forge another line.
+fn write_field(writer: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -> fmt::Result {
+    if field.name() != "message" {
+        write!(writer, "{}=", field.name().trim_start_matches("r#"))?;
+    }
+    writer.write_str(&printable::line(&format!("{value:?}")))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn value_cannot_forge_a_line() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let subscriber = tracing_subscriber::fmt()
+            .with_writer(file.reopen().unwrap())
+            .with_ansi(false)
+            .fmt_fields(debug_fn(write_field).delimited(" "))
+            .finish();
+        tracing::subscriber::with_default(subscriber, || {
+            tracing::warn!(error = %"a\x1b[2J\nFORGED", file = "a.yaml", "invalid file");
+        });
+
+        let log = std::fs::read_to_string(file.path()).unwrap();
+        let expected = "invalid file error=a\\u001b[2J\\nFORGED file=\"a.yaml\"\n";
+        assert!(log.ends_with(expected), "{log}");
+    }
 
     #[test]
     fn invalid_log_filter_is_rejected() {

@@ -26,7 +26,8 @@ pub const RESTORE_FILE: &str = "restore.backup";
 /// Added to the revision on restore. The result is higher than any revision after the backup, so
 /// that revisions in certificates and audit records stay unique.
 const REVISION_GAP: u64 = 1_000_000_000_000;
-const MAGIC: &[u8] = b"isthmus backup ";
+/// The start of each backup.
+pub const MAGIC: &[u8] = b"isthmus backup ";
 /// Length of the checksum line: SHA-256 in hexadecimal between two line breaks.
 const CHECKSUM_LINE: usize = 66;
 

@@ -394,9 +394,10 @@ pub enum Command {
 /// members know it, because the others could not read the log entry.
 pub const COMMAND_SET: u32 = 13;
 
-/// The first set whose servers store endpoint lists. Earlier ones would drop them, and have another
-/// catalog.
-pub const ENDPOINT_LISTS_COMMAND_SET: u32 = 2;
+/// The set of release 0.5. Below it, servers accept no writes. The logs and snapshots of all
+/// releases replay through [`State::apply`](crate::State::apply), so the earlier sets stay.
+pub const OLDEST_COMMAND_SET: u32 = 12;
+
 /// The first set whose servers store the host names of gateways.
 pub const NAMED_GATEWAYS_COMMAND_SET: u32 = 3;
 /// The first set whose servers store the trust domains that operators assign to clusters.
@@ -408,8 +409,6 @@ pub const CONNECTIVITY_COMMAND_SET: u32 = 5;
 pub const GEO_FAILOVER_COMMAND_SET: u32 = 6;
 /// The first set whose servers store the [`Owner`] of each cluster.
 pub const OWNERS_COMMAND_SET: u32 = 7;
-/// The first set whose servers apply patches to the addresses of headless exports.
-pub const ADDRESS_PATCHES_COMMAND_SET: u32 = 7;
 
 /// The first set whose servers store timelines, the decisions of operators, the schedules of drains
 /// and the active clusters of services.
@@ -498,21 +497,4 @@ pub struct Registration {
     /// The exports that have got a VIP without the servers. Since [`CLAIMS_COMMAND_SET`].
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub provisional_vips: BTreeSet<ServiceId>,
-}
-
-impl Registration {
-    /// Removes the fields that servers with this command set do not store.
-    pub fn restrict_to(&mut self, command_set: u32) {
-        if command_set < GEO_FAILOVER_COMMAND_SET {
-            self.ingress_hosts.clear();
-        }
-
-        if command_set < CONNECTIVITY_COMMAND_SET {
-            self.connectivity = None;
-        }
-
-        if command_set < NAMED_GATEWAYS_COMMAND_SET {
-            self.named_gateways.clear();
-        }
-    }
 }

@@ -93,8 +93,9 @@ impl Cluster {
             .map_or(&[], |it| &it.private_gateways)
     }
 
-    /// The gateways that `caller` dials; `None` if it cannot connect directly. Releases before 0.3
-    /// know no private addresses.
+    /// The gateways that `caller` dials; `None` if it cannot connect directly. A stored cluster
+    /// without a connectivity uses neither private addresses nor relays, because the check of a
+    /// drain must replay with the same result.
     pub fn gateways_for(&self, caller: &Self) -> Option<&[Gateway]> {
         if caller.connectivity.is_some()
             && caller.network == self.network

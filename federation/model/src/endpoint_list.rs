@@ -12,7 +12,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-pub use self::patch::{EndpointKey, ExportPatch, PatchSupport};
+pub use self::patch::{EndpointKey, ExportPatch};
 use crate::ids::{PortName, Zone};
 use crate::spiffe_id::SpiffeId;
 
@@ -23,6 +23,10 @@ pub const MAX_ENDPOINT_LABELS: usize = 64;
 /// See [`EndpointClass::keeps_connections`]. Unlike a field, a label passes through servers of
 /// releases before 0.3.
 const KEEPS_CONNECTIONS_LABEL: &str = "isthmus.dev/keeps-connections";
+/// The label for [`EndpointClass::is_subset_only`]. Its value has the ports, separated by dashes.
+const SUBSET_ONLY_LABEL: &str = "isthmus.dev/subset-only";
+/// So many ports fit into the value of a label.
+const MAX_SUBSET_ONLY_PORTS: usize = 10;
 
 /// Identifies an endpoint within its export, as long as its pod exists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -82,8 +86,8 @@ impl EndpointState {
 pub struct EndpointClass {
     /// The identity of their sidecars.
     pub identity: Option<SpiffeId>,
-    /// The labels of their pods that may leave the cluster, and the label for
-    /// [`Self::keeps_connections`].
+    /// The labels of their pods that may leave the cluster, and the labels for
+    /// [`Self::keeps_connections`] and [`Self::is_subset_only`].
     pub labels: BTreeMap<String, String>,
     /// The TCP ports of the service that they serve.
     pub ports: BTreeSet<NonZeroU16>,
@@ -105,10 +109,30 @@ impl EndpointClass {
         }
     }
 
+    /// Whether the routes of their cluster give them no ordinary request to a port. A client then
+    /// reaches them only through a subset.
+    pub fn is_subset_only(&self, port: NonZeroU16) -> bool {
+        let ports = self.labels.get(SUBSET_ONLY_LABEL);
+        ports.is_some_and(|ports| ports.split('-').any(|it| it.parse() == Ok(port)))
+    }
+
+    /// Sets [`Self::is_subset_only`], as far as there is room. The east-west gateways do not depend
+    /// on this label.
+    pub fn set_subset_only(&mut self, ports: &BTreeSet<NonZeroU16>) {
+        self.labels.remove(SUBSET_ONLY_LABEL);
+        if !ports.is_empty() && self.labels.len() < MAX_ENDPOINT_LABELS {
+            let ports = ports.iter().take(MAX_SUBSET_ONLY_PORTS);
+            let ports: Vec<String> = ports.map(ToString::to_string).collect();
+            self.labels
+                .insert(SUBSET_ONLY_LABEL.to_owned(), ports.join("-"));
+        }
+    }
+
     /// The labels that come from the pods.
     pub fn pod_labels(&self) -> BTreeMap<String, String> {
         let mut labels = self.labels.clone();
         labels.remove(KEEPS_CONNECTIONS_LABEL);
+        labels.remove(SUBSET_ONLY_LABEL);
         labels
     }
 }

@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::{RECOVERY_COMMAND_SET, ROLES_COMMAND_SET};
 use crate::connectivity::MAX_RELAYS;
 use crate::endpoint_list::MAX_ENDPOINT_LABELS;
 use crate::export::{MAX_LABEL_VALUE, MAX_QUALIFIED_NAME};
@@ -37,7 +36,7 @@ pub struct FailoverInputs {
     /// scopes.
     pub policies: BTreeMap<Scope, FailoverPolicy>,
     /// The subsets of imports that its routes select. Only the check of a drain uses them. Since
-    /// [`RECOVERY_COMMAND_SET`].
+    /// [`RECOVERY_COMMAND_SET`](crate::command::RECOVERY_COMMAND_SET).
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub subsets: BTreeSet<RoutedSubset>,
 }
@@ -86,22 +85,6 @@ impl FailoverInputs {
             let policy = self.policies.get(&scope)?;
             Some((scope, policy))
         })
-    }
-
-    /// Removes the fields that servers with this command set do not store.
-    pub fn restrict_to(&mut self, command_set: u32) {
-        if command_set < ROLES_COMMAND_SET {
-            for policy in self.policies.values_mut() {
-                policy.excluded_clusters.clear();
-            }
-        }
-
-        if command_set < RECOVERY_COMMAND_SET {
-            self.subsets.clear();
-            for link in self.links.values_mut() {
-                link.is_lossy = false;
-            }
-        }
     }
 
     /// Rejects lists that exceed their limits.

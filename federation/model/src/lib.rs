@@ -17,7 +17,8 @@
 //! | limits for several clusters | [`request_counts`] |
 //! | service graph | [`edge`] → [`graph`] |
 //! | measured traffic | [`traffic`], [`link_traffic`] |
-//! | texts for operators | [`reported_status`] |
+//! | texts for operators | [`reported_status`], [`printable`] |
+//! | upgrades | [`release`] |
 //! | collections | [`shared_map`], [`sorted_lookup`], [`turns`] |
 //! | sample values for tests | [`testing`] |
 //!
@@ -59,9 +60,11 @@ pub mod named_gateway;
 pub mod operator_state;
 pub mod owner;
 pub mod policy;
+pub mod printable;
 pub mod recovery;
 pub mod rejection;
 pub mod relationship;
+pub mod release;
 pub mod reported_status;
 pub mod request_counts;
 pub mod revocation;
@@ -96,7 +99,7 @@ pub use command::{Batch, Command};
 pub use connectivity::{Connectivity, Path};
 pub use drain::{Drain, DrainOptions, DrainScope, Traffic};
 pub use endpoint::Endpoint;
-pub use endpoint_list::{EndpointId, EndpointList, ExportPatch, PatchSupport};
+pub use endpoint_list::{EndpointId, EndpointList, ExportPatch};
 pub use export::{Export, ExportKind, ExportScope, MtlsMode, ServicePort};
 pub use failover_inputs::FailoverInputs;
 pub use global_host::GlobalHost;

@@ -149,11 +149,7 @@ mod tests {
             )
         };
         flows.add_link(&west, &east, LinkCounters::default());
-        assert_eq!(
-            figures(&flows),
-            [],
-            "gateways of earlier releases report zeros"
-        );
+        assert_eq!(figures(&flows), [], "an idle link is no flow");
 
         let counters = LinkCounters {
             sent_bytes: 600,

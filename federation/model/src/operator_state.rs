@@ -36,9 +36,8 @@ pub struct OperatorState {
     /// SHA-256 of the CA certificate, so that agents replace their copy when the CA changes.
     pub ca_sha256: [u8; 32],
     pub vip_ranges: VipRanges,
-    /// See [`State::has_new_defaults`](crate::State::has_new_defaults).
-    #[serde(rename = "drains_are_last_resort")]
-    pub has_new_defaults: bool,
+    /// Only the CLI of release 0.5 reads it. This release always writes true.
+    pub drains_are_last_resort: bool,
     pub decisions: Arc<Decisions>,
     /// Not among the decisions, because release 0.4 cannot decode another kind of decision.
     #[serde(default, skip_serializing_if = "DeclaredState::is_empty")]

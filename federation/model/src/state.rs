@@ -148,11 +148,12 @@ pub struct State {
     /// When operators last changed each member, revocation, drain and grant.
     #[serde(default, skip_serializing_if = "Decisions::is_empty")]
     decisions: Arc<Decisions>,
-    /// Whether the installation began after release 0.3. Older installations keep their defaults.
+    /// Whether the installation began after release 0.3. Servers of release 0.5 choose their
+    /// defaults by it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "drains_are_last_resort")]
     has_new_defaults: bool,
-    /// Whether the installation began after release 0.4.
+    /// Whether the installation began after release 0.4. Only servers of release 0.5 read it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     guards_promotions: bool,
     /// The intermediate CA that each server last had.

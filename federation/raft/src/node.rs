@@ -276,7 +276,7 @@ impl Node {
     }
 
     /// Sends `message` to all other members without replicating it. Members that do not answer
-    /// within `timeout` or run an early build of release 0.1 do not get it.
+    /// within `timeout` do not get it.
     pub async fn share(&self, message: &[u8], timeout: Duration) {
         let membership = Arc::clone(&self.inner.raft.metrics().borrow().membership_config);
         let others = membership

@@ -119,6 +119,7 @@ async fn renew_lease(
         reports
             .send(wire::ReportRequest {
                 instance: instance(digit),
+                version: federation_kit::build_info::VERSION.to_owned(),
                 ..Default::default()
             })
             .await

@@ -30,7 +30,7 @@ use federation_trust::tls::{ClientAuth, ServerTls, server_config};
 use prometheus_client::registry::Registry;
 
 use crate::bundle_endpoint::BundleEndpoint;
-use crate::config::{CaFiles, Config, VipConfig};
+use crate::config::{CONFIRM_LAST_RESORT, CaFiles, Config, VipConfig};
 use crate::dashboard::{Dashboard, DashboardPort};
 use crate::expiry::CaExpiryCollector;
 use crate::federated_bundles::Fetcher;
@@ -207,13 +207,13 @@ impl App {
         })
         .await
         .map_err(startup_failure)?;
+        check_choice_about_fences(&node, &config).await?;
 
         let drain = process.drain.clone().into_observer();
         let advertised = config.advertise_servers.clone();
         let fetcher = Fetcher::new(config.web_roots.as_deref())?;
         let mut context = Context::new(node, trust, metrics, advertised, config.limits, drain);
         context.replacement = Replacement::load(&config.data_dir);
-        context.drains_are_last_resort = config.drains_are_last_resort;
         context.max_offline_days = config.max_offline_days;
 
         // This port has neither TLS nor a login, so it serves the dashboard on a loopback address
@@ -395,6 +395,24 @@ fn start_maintenance(
     let renewal = async move { trust.keep_renewed().await };
     spawn_until_drained(process, "server certificate", renewal);
 }
+
+/// Stops an upgrade that would turn the fences of an operator's scripts into last resorts. Neither
+/// Helm nor Argo CD can see that default, because it is in the catalog.
+async fn check_choice_about_fences(node: &Node, config: &Config) -> Result<(), Failure> {
+    let awaits_choice = node.read(|state, _| state.awaits_choice_about_fences());
+    if !awaits_choice || config.drains_are_last_resort == Some(true) {
+        return Ok(());
+    }
+
+    node.shutdown().await;
+    Err(Failure::new(Exit::Usage, UnconfirmedFences))
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "each drain of this clusterset is a fence with release 0.5, but not with this release; {CONFIRM_LAST_RESORT}"
+)]
+struct UnconfirmedFences;
 
 fn startup_failure(error: StartError) -> Failure {
     let exit = match &error {

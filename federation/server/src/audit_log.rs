@@ -9,10 +9,11 @@ use std::time::Duration;
 
 use federation_kit::drain::DrainWatcher;
 use federation_model::audit::{Access, Actor, Change, Record};
-use federation_model::command::ROLES_COMMAND_SET;
 use federation_model::{Command, Revision, State};
 use federation_raft::Node;
 use serde_json::json;
+
+use crate::command_set;
 
 /// A starting server repeats the records of this period, because it may have stopped between
 /// applying and writing one.
@@ -50,7 +51,7 @@ pub(crate) async fn follow(node: Node, drain: DrainWatcher) {
 /// Records a login or a denied call. If the catalog cannot take the record in time, only the log of
 /// this server gets it, with the number 0.
 pub(crate) async fn record_access(node: Node, actor: Actor, access: Access) {
-    if node.read(|state, _| state.command_set()) >= ROLES_COMMAND_SET {
+    if command_set::allows_writes(&node) {
         let command = Command::RecordAccess {
             actor: actor.clone(),
             access: access.clone(),

@@ -7,6 +7,7 @@ use federation_model::clock_step::WallClocks;
 use federation_model::{Command, UnixMillis};
 use federation_raft::{Leadership, Node};
 
+use crate::command_set;
 use crate::services::Context;
 
 /// Pause between two comparisons.
@@ -69,6 +70,5 @@ pub(crate) async fn correct(context: Arc<Context>) {
 /// the only one that the servers have.
 fn may_step(context: &Context) -> bool {
     let is_alone = context.node.status().members.len() == 1;
-    context.node.read(|state, _| state.supports_ageing())
-        && (is_alone || context.uptime() >= REPORT_WAIT)
+    command_set::allows_writes(&context.node) && (is_alone || context.uptime() >= REPORT_WAIT)
 }

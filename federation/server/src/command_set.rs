@@ -1,16 +1,30 @@
-//! Records in the catalog when all servers know the commands of this release. From then on, a
-//! server that is down does not disable them.
+//! Records in the catalog which commands all servers know. From then on, a server that is down does
+//! not disable them.
 
 use std::time::Duration;
 
 use federation_model::Command;
-use federation_model::command::COMMAND_SET;
+use federation_model::command::{COMMAND_SET, OLDEST_COMMAND_SET};
 use federation_raft::{Leadership, Node};
 
 /// Pause between two queries of the members.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// The first set with [`Command::RaiseCommandSet`].
-const FIRST_RECORDED_SET: u32 = 2;
+
+/// Whether this server may propose commands. A server before release 0.5 would drop the fields that
+/// it does not know, and compute another catalog.
+pub(crate) fn allows_writes(node: &Node) -> bool {
+    node.read(|state, _| state.command_set()) >= OLDEST_COMMAND_SET
+}
+
+/// Waits until [`allows_writes`] holds, or the node stops.
+pub(crate) async fn wait_for_writes(node: &Node) {
+    let mut applied = node.applied();
+    while !allows_writes(node) {
+        if applied.changed().await.is_err() {
+            return;
+        }
+    }
+}
 
 /// While this server leads, waits for the upgrade of the last server. Runs forever.
 pub(crate) async fn raise(node: Node) {
@@ -38,10 +52,7 @@ pub(crate) async fn raise(node: Node) {
 /// gets the features of the oldest.
 async fn newest_common_set(node: &Node) -> Option<u32> {
     let recorded = node.read(|state, _| state.command_set());
-    for set in (FIRST_RECORDED_SET..=COMMAND_SET)
-        .rev()
-        .take_while(|set| *set > recorded)
-    {
+    for set in (OLDEST_COMMAND_SET.max(recorded + 1)..=COMMAND_SET).rev() {
         if node.all_know_commands(set).await {
             return Some(set);
         }

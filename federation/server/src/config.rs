@@ -15,6 +15,10 @@ use federation_trust::pem::text_of_file;
 use ipnet::{Ipv4Net, Ipv6Net};
 use serde::Deserialize;
 
+/// The next step for a clusterset whose drains are fences with release 0.5.
+pub(crate) const CONFIRM_LAST_RESORT: &str = "add --fence to each `isthmus drain` that must be a fence, \
+    and then set drains_are_last_resort = true (the chart value server.drainsAreLastResort=true)";
+
 use crate::https::HttpsConfig;
 use crate::limits::Limits;
 use crate::trust::MAX_PEM;
@@ -57,13 +61,13 @@ pub struct Config {
     /// directory is empty, instead of starting with an empty catalog.
     #[serde(default)]
     pub await_restore: bool,
-    /// Whether a drain without `--fence` or `--no-fence` leaves its cluster as the last resort.
-    /// Absent: true, except in clustersets that were created by release 0.3 or earlier.
+    /// Only true is valid. It confirms that a drain without `--fence` leaves its cluster as the last
+    /// resort. A clusterset whose drains are fences with release 0.5 needs it during the upgrade.
     pub drains_are_last_resort: Option<bool>,
     /// Days after its expiry for which an agent can renew its certificate. A cluster that was off
-    /// for longer needs a join token. 0: no limit. Absent: 0, but 90 in clustersets that were
-    /// created by release 0.3 or earlier.
-    pub max_offline_days: Option<u32>,
+    /// for longer needs a join token. Default: 0, which is no limit.
+    #[serde(default)]
+    pub max_offline_days: u32,
     /// YAML or JSON file that declares the members and their grants. The server reads changes
     /// without a restart. A missing file declares nothing.
     pub declaration: Option<PathBuf>,
@@ -216,6 +220,13 @@ impl Config {
             return Some((
                 "members".to_owned(),
                 format!("this server, {}, is not listed", self.id),
+            ));
+        }
+
+        if self.drains_are_last_resort == Some(false) {
+            return Some((
+                "drains_are_last_resort".to_owned(),
+                format!("cannot be false; {CONFIRM_LAST_RESORT}"),
             ));
         }
 

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use federation_health::DeclarationHealth;
 use federation_kit::exit::chain;
-use federation_model::command::DECLARATIONS_COMMAND_SET;
 use federation_model::declaration::Declaration;
 use federation_model::state::GONE_WITHOUT_WITNESS_MILLIS;
 use federation_model::{ClusterId, Command};
 
+use crate::command_set;
 use crate::services::Context;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -41,11 +41,10 @@ async fn reconcile(context: &Context, path: &Path) -> Result<(), String> {
     };
 
     // A server that has not received the catalog cannot compare its file.
-    let command_set = context.node.read(|state, _| state.command_set());
     let is_applied = context
         .node
         .read(|state, _| state.declared().applied() == Some(&declaration));
-    if is_applied || command_set == 0 {
+    if is_applied || !command_set::allows_writes(&context.node) {
         return Ok(());
     }
 
@@ -55,10 +54,6 @@ async fn reconcile(context: &Context, path: &Path) -> Result<(), String> {
         .map_err(|rejection| rejection.to_string())?;
     if !context.knows_all_removals(None) {
         return Err("the server has just started, and waits for the first agent".to_owned());
-    }
-
-    if command_set < DECLARATIONS_COMMAND_SET {
-        return Err("not all servers have a release that applies declarations".to_owned());
     }
 
     propose(context, declaration).await;

@@ -14,6 +14,7 @@ const INTERVAL: Duration = Duration::from_secs(5);
 
 /// Runs forever.
 pub(crate) async fn enforce(node: Node) {
+    crate::command_set::wait_for_writes(&node).await;
     let mut leadership = node.leadership();
 
     while leadership.wait_for(Leadership::is_leader).await.is_ok() {
@@ -34,10 +35,6 @@ pub(crate) async fn enforce(node: Node) {
 
 fn due_commands(state: &State, now: UnixMillis) -> Vec<Command> {
     let mut commands = Vec::new();
-    if !state.supports_ageing() {
-        return commands;
-    }
-
     for owner in state.clusters() {
         let Some(rotation) = state.rotations().get(&owner.trust_domain) else {
             continue;

@@ -19,6 +19,7 @@ mod ownership;
 mod past;
 mod publish;
 mod relationships;
+mod releases;
 mod renew;
 mod replacement;
 mod report;
@@ -40,7 +41,7 @@ use federation_health::HistoryHealth;
 use federation_kit::drain::DrainObserver;
 use federation_kit::grpc::TlsPeer;
 use federation_model::{Command, Rejection, Revision};
-use federation_raft::{Node, ProposeError};
+use federation_raft::{Committed, Node, ProposeError};
 use futures::Stream;
 use tokio::sync::watch as channel;
 use tonic::{Code, Request, Response, Status, Streaming};
@@ -110,10 +111,8 @@ pub struct Context {
     pub health: HealthMonitor,
     /// Whether other servers have replaced this one.
     pub replacement: Replacement,
-    /// Replaces the default of new drains in the catalog, if it is configured.
-    pub drains_are_last_resort: Option<bool>,
-    /// Replaces the default of the catalog, if it is configured. Zero: no limit.
-    pub max_offline_days: Option<u32>,
+    /// Days after its expiry for which an agent can renew its certificate. Zero: no limit.
+    pub max_offline_days: u32,
     /// Why the declaration in this server's file is not applied.
     pub(crate) ignored_declaration: channel::Sender<Option<String>>,
     /// Limits the audit records of denied calls.
@@ -162,8 +161,7 @@ impl Context {
             dashboard: DashboardAddresses::default(),
             health: HealthMonitor::default(),
             replacement: Replacement::default(),
-            drains_are_last_resort: None,
-            max_offline_days: None,
+            max_offline_days: 0,
             denials: RecentDenials::default(),
             ignored_declaration: channel::Sender::default(),
             joins,
@@ -231,27 +229,13 @@ impl Context {
         self.node.now().since(self.node.last_batch_at())
     }
 
-    /// Whether a new drain leaves its cluster as the last resort, unless the operator chooses.
-    pub(crate) fn drains_are_last_resort(&self) -> bool {
-        self.node.read(|state, _| {
-            let stored = state.has_new_defaults();
-            state.supports_recovery() && self.drains_are_last_resort.unwrap_or(stored)
-        })
-    }
+    /// Commits commands in one batch, and returns the outcome of each.
+    async fn propose(&self, commands: Vec<Command>) -> Result<Committed, Status> {
+        self.check_servers_are_upgraded().await?;
+        self.metrics.commands.inc_by(commands.len() as u64);
 
-    /// Whether all servers know the commands of `set`.
-    async fn are_all_upgraded(&self, set: u32) -> bool {
-        self.node.read(|state, _| state.command_set() >= set)
-            || self.node.all_know_commands(set).await
-    }
-
-    /// Checks that all servers know the commands of `set`.
-    async fn check_all_upgraded(&self, set: u32) -> Result<(), Status> {
-        if self.are_all_upgraded(set).await {
-            return Ok(());
-        }
-        let message = "not all servers run this release yet, or one does not answer; upgrade or start it, and retry";
-        Err(self.refuse(Code::FailedPrecondition, "not_upgraded", message))
+        let committed = self.node.propose(commands).await;
+        committed.map_err(|error| self.refuse_uncommitted(&error))
     }
 
     /// Commits one command.
@@ -261,12 +245,7 @@ impl Context {
 
     /// Commits commands in one batch. Fails with the first rejection.
     async fn commit_all(&self, commands: Vec<Command>) -> Result<Revision, Status> {
-        self.metrics.commands.inc_by(commands.len() as u64);
-        let committed = self
-            .node
-            .propose(commands)
-            .await
-            .map_err(|error| self.refuse_uncommitted(&error))?;
+        let committed = self.propose(commands).await?;
 
         // So that the caller's next request to this server sees the change.
         self.node

@@ -32,8 +32,8 @@ use self::authority::Authority;
 use self::files::SigningCa;
 use crate::config::{CaFiles, Config};
 
-/// Every certificate starts at least this many seconds before it was issued. Releases up to the
-/// previous one use exactly this value.
+/// Every certificate starts at least this many seconds before it was issued. Stored certificates of
+/// earlier releases have exactly this value.
 const MIN_BACK_DATING: u64 = 60;
 /// Lifetime of the issued certificates.
 const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(24 * 3_600);

@@ -31,7 +31,7 @@ pub(crate) async fn release(node: Node, keep: Duration) {
         }
 
         if let Some(keep_ms) = due
-            && node.all_know_commands(1).await
+            && crate::command_set::allows_writes(&node)
             && let Err(error) = node
                 .propose(vec![Command::ReleaseUnusedVips { keep_ms }])
                 .await

@@ -64,8 +64,8 @@ impl Catalog {
 /// The requests that all servers received, in order.
 #[derive(Default)]
 pub struct Requests {
-    /// Server id and message: `1 hello`, `1 put demo/echo`, `1 remove demo/echo`, `1 bundle`,
-    /// `1 offer` or `1 sync`.
+    /// Server id and message: `1 hello`, `1 put demo/echo`, `1 patch demo/echo`,
+    /// `1 remove demo/echo`, `1 bundle`, `1 offer` or `1 sync`.
     pub published: Vec<String>,
     /// Server id and revision to resume from.
     pub watched: Vec<(u64, u64)>,
@@ -88,8 +88,6 @@ pub struct Behavior {
     pub stalled: Vec<u64>,
     /// The servers answer reports only while more report streams than this are open.
     pub stalled_report_streams: usize,
-    /// Whether the servers support offers.
-    pub supports_offers: bool,
     /// The key that has used the join token.
     pub token_used_by: Option<KeyHash>,
     /// Issues joining clusters a certificate for this cluster instead.

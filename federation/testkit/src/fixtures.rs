@@ -1,4 +1,4 @@
-//! What earlier releases send. `docs/internals/protocols.md` describes the files, and
+//! What the previous release sends. `docs/internals/protocols.md` describes the files, and
 //! `make fixtures` records them.
 
 use std::collections::BTreeSet;

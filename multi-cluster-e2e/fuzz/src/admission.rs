@@ -22,9 +22,10 @@ static SETTINGS: LazyLock<Settings> = LazyLock::new(|| Settings {
     telemetry: true,
     pull_secrets: vec!["registry".to_owned()],
     resources: Default::default(),
-    client_address: None,
+    client_address: Default::default(),
     version: None,
     user: Default::default(),
+    salt: String::new(),
 });
 
 pub(crate) fn check(input: &[u8]) -> bool {

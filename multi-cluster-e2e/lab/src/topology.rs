@@ -25,7 +25,9 @@ pub const ACME_ZONE: &str = "acme.example.com";
 /// The address behind which the packet router has the site with this number, in the loopback block
 /// `octet`.
 pub(crate) fn router_address(octet: u8, site: u8) -> Ipv4Addr {
-    Ipv4Addr::new(127, octet, 252, site)
+    // No process can listen in this subnet, so it lies before the last sixteenth of the block, where
+    // a service gets its VIP while the servers do not respond.
+    Ipv4Addr::new(127, octet, 239, site)
 }
 
 /// Where the CAs of the clusters come from. Either way, a cluster's certificates are verified only
@@ -114,8 +116,7 @@ pub struct LabCluster {
     pub link_proxy: Option<SocketAddr>,
     /// The admin HTTP address of its gateway.
     pub gateway_http: SocketAddr,
-    /// Absent unless the lab has a relay or a cluster behind NAT, because earlier releases reject
-    /// these settings.
+    /// Absent unless the lab has a relay or a cluster behind NAT.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connectivity: Option<LabConnectivity>,
     /// Its Envoy, if the lab runs Envoys.

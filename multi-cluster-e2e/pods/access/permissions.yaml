@@ -39,7 +39,6 @@ all namespaces:
   - patch serviceaccounts
   - patch serviceimports.multicluster.x-k8s.io
   - patch services
-  - patch services/status
   - patch validatingwebhookconfigurations.admissionregistration.k8s.io isthmus-validation
   - patch workloadentries.networking.istio.io
   - sign signers.certificates.k8s.io isthmus.dev/login

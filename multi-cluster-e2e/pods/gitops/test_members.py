@@ -134,7 +134,7 @@ def test_login_reaches_servers_whose_names_only_the_nodes_resolve(repository: Re
 
 
 def test_rebuilt_cluster_returns_with_its_drain_and_grant(repository: Repository) -> None:
-    isthmus("drain", "north", "--over=1s", "--no-fence", "--force")
+    isthmus("drain", "north", "--over=1s", "--force")
     wait_for(lambda: member("north")["traffic"], 0)
     before = member("north")
     uninstall("north")

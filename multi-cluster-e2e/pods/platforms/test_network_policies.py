@@ -9,7 +9,7 @@ import pytest
 
 from support import cli
 from support.callers import LOCAL, LOCAL_PLAIN, REMOTE, REMOTE_PLAIN, Caller
-from support.components import AGENT, GATEWAY, leader, pods_of
+from support.components import AGENT, GATEWAY
 from support.fake_cni import enforced
 from support.lab import MESHED, PLAIN, SYSTEM, applied, apply, host, kubectl, pod_field, wait_for
 from support.network_policies import deny_all, printed_policies, reaches
@@ -67,25 +67,6 @@ def test_policy_holds_under_both_names_and_at_the_gateway() -> None:
             wait_for(partial(reaches, LOCAL_PLAIN, address, port), False)
             assert not reaches(LOCAL_PLAIN, local) and not reaches(LOCAL_PLAIN, imported)
             assert reaches(REMOTE_PLAIN, imported) and reaches(REMOTE, imported)
-
-
-@pytest.mark.slow
-def test_leader_writes_no_direct_service_beside_an_earlier_release() -> None:
-    """Only the label of a replica is that of an earlier release. `releases/test_releases.py` has real ones."""
-    [follower] = set(pods_of(AGENT)) - {leader()}
-    label = partial(kubectl, "-n", SYSTEM, "label", "--overwrite", f"pod/{follower}")
-    direct = partial(kubectl, "-n", PLAIN, "get", "services", "-l", "isthmus.dev/direct", "-o", "jsonpath={..metadata.name}")
-    with applied(admitting("server", PLAIN, SYSTEM, PLAIN)):
-        wait_for(direct, "server-clusterset")
-        label("isthmus.dev/replica=true")
-        try:
-            wait_for(direct, "")
-            wait_for(partial(reaches, LOCAL_PLAIN, host("server", PLAIN, "clusterset")), True)
-        finally:
-            label("isthmus.dev/replica=2")
-        wait_for(direct, "server-clusterset")
-    # The imports of a new installation got VIPs meanwhile.
-    cli.isthmus("upgrade", cli.WEST, "--set=imports.keepVips=false")
 
 
 @pytest.mark.slow

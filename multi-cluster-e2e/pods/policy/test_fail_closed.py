@@ -114,9 +114,13 @@ def test_user_of_sidecar_never_starts_a_pod_without_one() -> None:
     assert "isthmus-proxy" in kubectl("apply", "--dry-run=server", "-o", "json", "-f", "-", stdin=json.dumps(pod))
 
 
-def test_probe_port_reveals_no_response() -> None:
+def test_probe_port_needs_the_secret_and_reveals_no_response() -> None:
     url = f"http://{pod_field(MESHED, 'server', 'status.podIP')}:15100/?user=admin"
-    assert LOCAL_PLAIN.exec("curl", "-sS", "-d", "a", "-w", "%{http_code}", url) == "200"
+    curl = ["curl", "-sS", "-d", "a", "-w", "%{http_code}", url]
+    assert LOCAL_PLAIN.exec(*curl) == "403"
+
+    secret = pod_field(MESHED, "server", "spec.containers[0].readinessProbe.httpGet.httpHeaders[0].value")
+    assert LOCAL_PLAIN.exec(*curl, "-H", f"isthmus-probe: {secret}") == "200"
 
 
 def test_change_closes_connections_only_if_it_denies_one() -> None:

@@ -55,7 +55,6 @@ def clean_up() -> Iterator[None]:
 def test_server_sees_the_service_account_of_the_client() -> None:
     assert not problem(SHOW_CLIENT)
     assert CLIENT in get("http://web:81/"), "the sidecar detects the protocol of this port"
-    assert '"pod":"web"' in get("http://web:82/")
     assert '"cluster":"west"' in get(f"http://{ECHO}/")
 
 

@@ -1,4 +1,4 @@
-"""The commands of the guides to installation, from empty clusters. Blocks with the language `sh` need a registry or release 0.1."""
+"""The commands of the guides to installation, from empty clusters. Blocks with the language `sh` need a registry or release 0.5."""
 
 import subprocess
 from collections.abc import Iterable

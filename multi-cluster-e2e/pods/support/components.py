@@ -80,11 +80,11 @@ def helm(*arguments: str, cluster: str = "west") -> str:
     return run("helm", f"--kube-context=kind-{cluster}", f"--namespace={SYSTEM}", *arguments).stdout
 
 
-def wait_rolled_out(cluster: str = "west") -> None:
-    """Returns when the old agents and gateways have ended."""
-    for name in (AGENT, GATEWAY):
+def wait_rolled_out(cluster: str = "west", names: tuple[str, ...] = (AGENT, GATEWAY)) -> None:
+    """Returns when the old pods of these Deployments have ended."""
+    for name in names:
         wait_ready(SYSTEM, name, cluster)
-    terminating = ("-l", f"app.kubernetes.io/name in ({AGENT},{GATEWAY})", "-o", "jsonpath={..deletionTimestamp}")
+    terminating = ("-l", f"app.kubernetes.io/name in ({','.join(names)})", "-o", "jsonpath={..deletionTimestamp}")
     wait_for(partial(kubectl, "-n", SYSTEM, "get", "pods", *terminating, cluster=cluster), "", 120)
 
 

@@ -43,7 +43,7 @@ def require_engine() -> None:
 
 
 def build_release(commit: str) -> Path:
-    """Returns its checkout, which has the binaries in target/debug."""
+    """Returns its checkout, which has the binaries in target/optimized."""
     return Path(run(DEPLOY / "setup/release.sh", commit, seconds=CREATE_SECONDS).stdout.strip())
 
 
@@ -83,9 +83,13 @@ class Lab:
                 wait_rolled_out(cluster)
         self.mark_installed()
 
+    def offer_cli(self) -> None:
+        """Gives the running lab the CLI of this build."""
+        run("ln", "-sf", self.binaries / "isthmus", STATE / "bin")
+
     def offer_as_upgrade(self) -> None:
         """Gives a lab of an earlier release the CLI of this build, and its image as `isthmus:next`."""
-        run("ln", "-sf", self.binaries / "isthmus", STATE / "bin")
+        self.offer_cli()
         run("env", f"DOCKER_HOST={docker_host()}", DEPLOY / "images/build.sh", "--tag", "next", "--from", self.binaries)
         layers = docker("image", "inspect", "--format={{.RootFS.Layers}}", "isthmus:kind", "isthmus:next").splitlines()
         assert len(set(layers)) == 2, f"the lab already runs the build in {self.binaries}"

@@ -1,6 +1,6 @@
 """`isthmus upgrade` from the previous release, with sidecars, ambient pods, a waypoint and a machine.
 
-Each test continues with the state of the previous one. `releases/test_releases.py` has the earlier releases.
+Each test continues with the state of the previous one.
 """
 
 import json
@@ -15,51 +15,18 @@ from support import kind, machine, resources
 from support.ambient import system
 from support.callers import LOCAL_AMBIENT, REMOTE_AMBIENT, Caller
 from support.cli import report
-from support.components import AGENT, helm, images, wait_rolled_out
-from support.lab import (
-    AMBIENT,
-    DEPLOY,
-    MACHINE,
-    MESHED,
-    SYSTEM,
-    WAYPOINT,
-    WITH_NODE_PROXY,
-    applied,
-    apply,
-    host,
-    kubectl,
-    replace_pods,
-    run,
-    wait_for,
-    wait_ready,
-)
-from support.load import EACH_PROXY, load, set_up, wait_for_all
+from support.components import AGENT, GATEWAY, helm, images, wait_rolled_out
+from support.lab import DEPLOY, MACHINE, MESHED, SYSTEM, applied, host, kubectl, replace_pods, run, wait_for
+from support.load import EACH_PROXY, load, wait_for_all
 from support.resources import resource
+from upgrade import previous
+from upgrade.previous import NEW_IMAGE, OLD_IMAGE, UPGRADE_SECONDS
 from workload import HTTP
-
-OLD_IMAGE, NEW_IMAGE = "isthmus:kind", "isthmus:next"
-# For the rollouts of all components in both clusters, one after another.
-UPGRADE_SECONDS = 1200
 
 
 @pytest.fixture(scope="module", autouse=True)
 def previous_release(lab: kind.Lab) -> None:
-    previous = kind.Lab(kind.build_release(kind.PREVIOUS_RELEASE) / "target/debug")
-    # On two slow cores, the agent and kube-proxy can need more than the default of 10 s to remove a stopping gateway.
-    previous.create(*kind.OPTIONS, "--values", kind.VALUES, "--set", "globalDns.enabled=false,gateway.preStopSeconds=20")
-    resources.prepare_nodes()
-    set_up()
-
-    # Only the pods of EACH_PROXY. With all shared pods, a rollout of unoptimized binaries overloads two cores.
-    resources.deploy([MESHED, *WITH_NODE_PROXY])
-    apply(*resources.ingress(MESHED), *resources.waypoint())
-    machine.create(previous.binaries)
-    lab.offer_as_upgrade()
-
-    for namespace in (MESHED, AMBIENT, WAYPOINT):
-        wait_ready(namespace, "server")
-    wait_ready(MESHED, resources.INGRESS)
-    wait_ready(WAYPOINT, "waypoint-isthmus")
+    previous.install(lab)
 
 
 def node_proxy_images() -> set[str]:
@@ -99,6 +66,7 @@ def test_upgrade_fails_no_request() -> None:
 
     assert images() == node_proxy_images() == {NEW_IMAGE}
     assert not results.failed("request", "lookup", "pod")
+    assert upgraded["changed_defaults"] == []
     assert report("snapshot", "inspect", upgraded["backup"])["clusterset"] == "lab"
 
     deployments = {re.sub(r"(-\w+){2}$", "", pod) for pod in upgraded["old_sidecars"]}
@@ -121,12 +89,17 @@ def test_machine_of_the_previous_release_follows_a_new_policy() -> None:
 
 
 def test_rollback_of_one_cluster_fails_no_request() -> None:
+    """With the steps of docs/operations/upgrade.md."""
     with load(EACH_PROXY) as results:
+        kubectl("-n", SYSTEM, "rollout", "pause", f"deployment/{GATEWAY}", cluster="east")
         helm("rollback", "isthmus", "--wait", cluster="east")
+        wait_rolled_out("east", (AGENT,))
+        kubectl("-n", SYSTEM, "rollout", "resume", f"deployment/{GATEWAY}", cluster="east")
         wait_rolled_out("east")
 
-    agent_image = partial(kubectl, "-n", SYSTEM, "get", f"deployment/{AGENT}", "-o", "jsonpath={..containers[*].image}")
-    assert (agent_image(cluster="east"), agent_image(cluster="west")) == (OLD_IMAGE, NEW_IMAGE)
+    for name in (AGENT, GATEWAY):
+        image = partial(kubectl, "-n", SYSTEM, "get", f"deployment/{name}", "-o", "jsonpath={..containers[*].image}")
+        assert (image(cluster="east"), image(cluster="west")) == (OLD_IMAGE, NEW_IMAGE)
     assert not results.failed("request", "lookup", "pod")
 
 

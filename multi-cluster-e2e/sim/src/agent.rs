@@ -116,7 +116,7 @@ impl Agent {
             clusterset: "lab".parse().unwrap_or_else(|_| unreachable!("a name")),
             store: None,
             view: FederationView::default(),
-            version: "simulated".to_owned(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
             failover_inputs: watch::channel(Arc::default()).1,
             timing: Timing::default(),
         };

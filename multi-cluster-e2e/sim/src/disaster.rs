@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use federation_model::Command;
-use federation_model::command::COMMAND_SET;
 use tokio::time::sleep;
 
 use crate::environment::network::Host;
@@ -59,7 +57,6 @@ async fn lose_data(simulation: &Simulation) -> Result<(), Violation> {
 }
 
 async fn roll_back(simulation: &Simulation, plan: &Plan) -> Result<(), Violation> {
-    raise_command_set(simulation).await;
     converge(simulation, plan.bound()).await?;
 
     crash_servers(simulation).await;
@@ -87,24 +84,6 @@ async fn roll_back(simulation: &Simulation, plan: &Plan) -> Result<(), Violation
     set_agent_links(simulation, true);
 
     converge(simulation, plan.bound()).await
-}
-
-/// As real servers do once all of them have this release. Until then, they detect no rollback.
-async fn raise_command_set(simulation: &Simulation) {
-    loop {
-        let leader = simulation
-            .leader()
-            .and_then(|leader| simulation.nodes().get(&leader).cloned());
-        if let Some(leader) = leader
-            && leader
-                .propose(vec![Command::RaiseCommandSet { to: COMMAND_SET }])
-                .await
-                .is_ok()
-        {
-            return;
-        }
-        sleep(Duration::from_secs(1)).await;
-    }
 }
 
 async fn crash_servers(simulation: &Simulation) {

@@ -8,6 +8,7 @@ mod mesh_parts;
 mod planning;
 mod shared;
 mod trust;
+mod upgrade;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -134,7 +135,7 @@ impl Agent {
             None => (None, None),
         };
 
-        let mut planner = self
+        let planner = self
             .planner
             .into_planner(&shared, &self.status, &probes, kubernetes, process)
             .await?;
@@ -158,9 +159,6 @@ impl Agent {
             process,
         );
 
-        if let Some(replicas) = &replicas {
-            planner.has_earlier_replica = replicas.has_earlier_release.clone();
-        }
         let publication = planner.publisher.publication.subscribe();
         let applied = AppliedRevisions {
             view: planner.outputs.applied.subscribe(),

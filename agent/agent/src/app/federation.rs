@@ -107,14 +107,14 @@ impl FederationTask {
             .with_leadership(self.leadership.publishes.subscribe());
 
         let Process { tasks, drain, .. } = process;
-        if let Some((api, group)) = self
+        if let Some(api) = self
             .updates
             .as_ref()
             .and_then(|updates| updates.logins.clone())
         {
             let handle = handle.clone();
             self.leadership.spawn_writer(process, "logins", move |_| {
-                logins::run(api.client(), group, ServerSigner(handle.clone()))
+                logins::run(api.client(), ServerSigner(handle.clone()))
             });
         }
 

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use agent_imports::PlanConfig;
 use agent_kubernetes::apply::validation_errors::{self, ProblemFeeds};
 use agent_kubernetes::apply::{Controller, gateway_api_status};
-use agent_kubernetes::logins::RoleGroup;
 use agent_kubernetes::permissions::IDENTITY_SECRET;
 use agent_kubernetes::tokens::TokenReviewer;
 use agent_mcs::egress_ports::{EgressPorts, SavedPorts};
@@ -80,7 +79,7 @@ pub(super) struct FederationUpdates {
     /// Whether a server confirmed the last forwarded view.
     pub(super) view_confirmed: watch::Sender<bool>,
     /// Where users log in, if the agent may write.
-    pub(super) logins: Option<(ApiServer, RoleGroup)>,
+    pub(super) logins: Option<ApiServer>,
 }
 
 /// The parts that [`KubernetesTasks`] is built from.
@@ -182,10 +181,7 @@ impl KubernetesTasks {
             gateways_known: false,
             objects_complete: false,
             prefers_zones: kubernetes.imports.prefer_zone,
-            pod_access: PodAccessTracker::new(
-                kubernetes.imports.mode(data.defaults_to_cluster_ips()),
-                kubernetes.imports.direct,
-            ),
+            pod_access: PodAccessTracker::new(kubernetes.imports.direct),
             direct: Arc::default(),
             remote: Arc::default(),
             creatable_namespaces: kubernetes.imports.create_namespaces.clone().into(),
@@ -220,9 +216,7 @@ impl KubernetesTasks {
             updates: FederationUpdates {
                 publish_states,
                 view_confirmed,
-                logins: kubernetes
-                    .write
-                    .then_some((api, kubernetes.login_api_group)),
+                logins: kubernetes.write.then_some(api),
             },
             status,
             cluster_dns,

@@ -13,8 +13,7 @@ pub struct Environment {
     pub pod_namespace: Option<String>,
     /// `POD_NAME`: `metadata.name`.
     pub pod_name: Option<String>,
-    /// `ISTHMUS_WEBHOOK_LISTEN`: the address of the validating webhook without sidecars. It is no
-    /// key of the file, because pods of release 0.3 read the new file during an upgrade.
+    /// `ISTHMUS_WEBHOOK_LISTEN`: the address of the validating webhook without sidecars.
     pub webhook_listen: Option<String>,
     /// `ISTHMUS_MEMORY_LIMIT`: the memory limit of the container, in bytes.
     pub memory_limit: Option<usize>,

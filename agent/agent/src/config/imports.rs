@@ -1,58 +1,54 @@
 //! The table `[source.kubernetes.imports]`: how pods without a proxy reach imports.
 
-use agent_imports::pod_access::AddressMode;
 use agent_mcs::NamespacePattern;
 use serde::Deserialize;
+
+use super::problems::Problems;
+
+/// The steps that move the pods of a cluster from VIPs to cluster IPs.
+pub(crate) const LEAVE_VIPS: &str = "on release 0.5, set the chart value \
+    imports.addresses=clusterIP, restart the clients that resolve a name only once, and set \
+    imports.keepVips=false; then remove both values and upgrade";
 
 /// How pods without a proxy reach imports.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ImportsConfig {
-    /// What the name of an import resolves to: `vip` (default), `clusterIP`, or `auto`, which is
-    /// `clusterIP` unless the installation is older than this key.
-    addresses: Addresses,
-    /// Whether imports that have a VIP keep it beside their cluster IP. Default: true.
-    keep_vips: bool,
+    /// Only `clusterIP` is valid. The chart sets it for agents of release 0.5, which default to
+    /// VIPs.
+    addresses: Option<String>,
+    /// Removed. The agent rejects it, with the steps that end the use of VIPs.
+    keep_vips: Option<bool>,
     /// Whether local clients connect directly to the local pods of all exports, and not only to
     /// those with a NetworkPolicy.
     pub direct: bool,
-    /// Whether pods without a proxy follow the `trafficDistribution` of an import. Default: false.
+    /// Whether pods without a proxy follow the `trafficDistribution` of an import. Default: true.
     pub prefer_zone: bool,
     /// The namespaces that the agent creates if another cluster exports a service of them. An entry
     /// can end with `*`. Default: none.
     pub create_namespaces: Vec<NamespacePattern>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum Addresses {
-    Vip,
-    #[serde(rename = "clusterIP")]
-    ClusterIp,
-    Auto,
-}
-
 impl Default for ImportsConfig {
     fn default() -> Self {
         Self {
-            addresses: Addresses::Vip,
-            keep_vips: true,
+            addresses: None,
+            keep_vips: None,
             direct: false,
-            prefer_zone: false,
+            prefer_zone: true,
             create_namespaces: Vec::new(),
         }
     }
 }
 
 impl ImportsConfig {
-    /// The mode of an installation with the given default.
-    pub fn mode(&self, defaults_to_cluster_ips: bool) -> AddressMode {
-        match self.addresses {
-            Addresses::Vip => AddressMode::Vip,
-            Addresses::Auto if !defaults_to_cluster_ips => AddressMode::Vip,
-            Addresses::Auto | Addresses::ClusterIp => AddressMode::ClusterIp {
-                keep_vips: self.keep_vips,
-            },
+    pub(super) fn check(&self, problems: &mut Problems) {
+        let problem = format!("pods cannot use VIPs in this release: {LEAVE_VIPS}");
+        if self.addresses.as_ref().is_some_and(|it| it != "clusterIP") {
+            problems.add("source.kubernetes.imports.addresses", &problem);
+        }
+        if self.keep_vips.is_some() {
+            problems.add("source.kubernetes.imports.keep_vips", &problem);
         }
     }
 }

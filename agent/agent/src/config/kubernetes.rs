@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use agent_kubernetes::coredns::RestartPolicy;
-use agent_kubernetes::logins::RoleGroup;
+use agent_kubernetes::logins::ROLE_GROUP;
 use agent_mcs::PortRange;
 use agent_objects::service_labels::ExportByLabel;
 use agent_policy::{ClusterDomain, RootNamespaces};
@@ -52,7 +52,8 @@ pub struct KubernetesConfig {
     /// How pods without a proxy reach imports.
     pub imports: ImportsConfig,
     pub export_by_label: ExportByLabel,
-    pub login_api_group: RoleGroup,
+    /// Whether the file sets `export_by_label`.
+    pub is_export_by_label_set: bool,
     /// How the agent adds `clusterset.local` to the cluster's DNS; `None`: an operator does.
     pub coredns: Option<RestartPolicy>,
     /// Whether it is a problem if the cluster's DNS does not forward `clusterset.local`.
@@ -216,13 +217,11 @@ pub(super) struct RawKubernetes {
     #[serde(default)]
     imports: ImportsConfig,
     /// Which objects can start exports with the label `isthmus.dev/export`: `namespaces`, also single
-    /// `services`, or `off` (default).
-    #[serde(default)]
-    export_by_label: ExportByLabel,
-    /// The API group of the RBAC rules that grant the roles of `isthmus login`: `login.isthmus.dev`, or
-    /// `isthmus.dev` (default).
-    #[serde(default)]
-    login_api_group: RoleGroup,
+    /// `services`, or `off`. Default: `namespaces`, but `off` without `write`.
+    export_by_label: Option<ExportByLabel>,
+    /// Only `login.isthmus.dev` is valid. The chart sets it for agents of release 0.5, which
+    /// default to the API group of the CRDs.
+    login_api_group: Option<String>,
     /// Whether the agent adds `clusterset.local` to the configuration of the cluster's DNS, and
     /// keeps it there.
     #[serde(default)]
@@ -236,7 +235,7 @@ pub(super) struct RawKubernetes {
     check_dns: bool,
 }
 
-fn yes() -> bool {
+pub(super) fn yes() -> bool {
     true
 }
 
@@ -302,6 +301,24 @@ pub(super) fn parse(
         environment.webhook_listen.as_deref(),
     );
 
+    raw.imports.check(problems);
+    if raw.login_api_group.is_some_and(|group| group != ROLE_GROUP) {
+        problems.add(
+            "source.kubernetes.login_api_group",
+            format!(
+                "the roles of `isthmus login` are in the API group {ROLE_GROUP}: add that group to \
+                 your own RBAC rules, and remove this key"
+            ),
+        );
+    }
+
+    // An export by label is a ServiceExport that the agent writes.
+    let default_export_by_label = if raw.write {
+        ExportByLabel::Namespaces
+    } else {
+        ExportByLabel::Off
+    };
+
     let namespace = namespace?;
     Some(KubernetesConfig {
         kubeconfig: raw.kubeconfig,
@@ -317,8 +334,8 @@ pub(super) fn parse(
         namespace,
         write: raw.write,
         imports: raw.imports,
-        export_by_label: raw.export_by_label,
-        login_api_group: raw.login_api_group,
+        export_by_label: raw.export_by_label.unwrap_or(default_export_by_label),
+        is_export_by_label_set: raw.export_by_label.is_some(),
         coredns: raw.manage_coredns.then_some(if raw.restart_coredns {
             RestartPolicy::Always
         } else {

@@ -14,7 +14,7 @@ use serde::Deserialize;
 use super::connectivity::RawConnectivity;
 use super::environment::Environment;
 use super::global_hosts::{RawGlobalDns, RawGlobalHosts};
-use super::kubernetes::{RawControl, RawGatewayPorts, RawKubernetes};
+use super::kubernetes::{RawControl, RawGatewayPorts, RawKubernetes, yes};
 use super::problems::Problems;
 use super::replicas::{self, RawReplicas};
 use super::sidecars::RawSidecars;
@@ -34,8 +34,9 @@ pub(super) struct Raw {
     region: Option<String>,
     /// Zone of endpoints that have none.
     zone: Option<String>,
-    /// Whether the pods of headless exports get addresses for clusters in other networks.
-    #[serde(default)]
+    /// Whether the pods of headless exports get addresses for clusters in other networks. Default:
+    /// true.
+    #[serde(default = "yes")]
     pod_vips: bool,
     /// SPIFFE trust domain of the workloads. Default: `CLUSTER.CLUSTERSET`.
     trust_domain: Option<String>,
@@ -57,7 +58,8 @@ pub(super) struct Raw {
     local: Local,
     /// The DNS server.
     dns: Option<Dns>,
-    /// The authoritative DNS server for global hosts.
+    /// The authoritative DNS server for global hosts. On Kubernetes, `isthmus-agent name-server`
+    /// runs it in pods of its own.
     global_dns: Option<RawGlobalDns>,
     /// Which Gateways publish global hosts. They also do without `[global_dns]`.
     #[serde(default)]
@@ -279,7 +281,7 @@ impl Raw {
             standalone_mesh: self.local.mesh,
             standalone_ingress: self.local.ingress,
             global_dns,
-            has_separate_name_server: environment.has_separate_name_server,
+            has_separate_name_server: !is_from_files || environment.has_separate_name_server,
             global_hosts,
             dns: dns?,
             dns_upstream,

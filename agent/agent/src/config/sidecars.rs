@@ -31,7 +31,7 @@ pub struct SidecarConfig {
     /// CPU and memory of sidecars without annotations.
     pub resources: DefaultResources,
     /// What applications see as the address of their clients.
-    pub client_address: Option<ClientAddress>,
+    pub client_address: ClientAddress,
     /// Whether Istio's annotations of pods mean the same as ours.
     pub istio_annotations: bool,
     /// What happens to connections to destinations that are no Services or pods of the mesh.
@@ -93,9 +93,10 @@ pub(super) struct RawSidecars {
     /// CPU and memory of sidecars without annotations.
     #[serde(default)]
     resources: DefaultResources,
-    /// What the applications of new pods see as the address of their clients: `original`, `fixed`
-    /// or `pod` (default).
-    client_address: Option<ClientAddress>,
+    /// What the applications of new pods see as the address of their clients: `fixed` (default) or
+    /// `original`.
+    #[serde(default)]
+    client_address: ClientAddress,
     /// Whether Istio's annotations of pods mean the same as those of Isthmus.
     #[serde(default)]
     istio_annotations: bool,

@@ -1,3 +1,5 @@
+use agent_objects::service_labels::ExportByLabel;
+
 use super::*;
 use crate::ca::SigningCommand;
 
@@ -24,6 +26,7 @@ fn minimal_configuration_gets_defaults() {
     assert_eq!(config.dns.to_string(), "127.0.0.1:15053");
     assert_eq!(config.http.to_string(), "127.0.0.1:15014");
     assert_eq!(config.vip_view, VipView::unmapped());
+    assert!(config.pod_vips && !config.has_separate_name_server);
 }
 
 #[test]
@@ -153,6 +156,42 @@ fn pod_environment_provides_kubernetes_defaults() {
         error.contains("`ip_families`: `10.0.0` is not an IP address"),
         "{error}"
     );
+}
+
+#[test]
+fn kubernetes_defaults_need_no_chart() {
+    let parse = |keys: &str| {
+        let text = format!("{KUBERNETES}[source.kubernetes]\n{keys}");
+        Config::parse(Path::new("a"), &text).unwrap()
+    };
+
+    let config = parse("");
+    assert!(config.has_separate_name_server && config.kubernetes().unwrap().imports.prefer_zone);
+
+    for (keys, expected) in [
+        ("", ExportByLabel::Namespaces),
+        ("write = false", ExportByLabel::Off),
+        ("export_by_label = 'off'", ExportByLabel::Off),
+    ] {
+        assert_eq!(parse(keys).kubernetes().unwrap().export_by_label, expected);
+    }
+}
+
+#[test]
+fn removed_keys_accept_only_the_values_that_release_0_5_needs() {
+    let text = |keys: &str| format!("{KUBERNETES}[source.kubernetes]\n{keys}");
+    let valid = "imports.addresses = 'clusterIP'\nlogin_api_group = 'login.isthmus.dev'";
+    Config::parse(Path::new("a"), &text(valid)).unwrap();
+
+    for (key, value, step) in [
+        ("imports.addresses", "'vip'", "imports.addresses=clusterIP"),
+        ("imports.addresses", "'auto'", "imports.addresses=clusterIP"),
+        ("imports.keep_vips", "false", "remove both values"),
+        ("login_api_group", "'isthmus.dev'", "your own RBAC rules"),
+    ] {
+        let errors = problems(&text(&format!("{key} = {value}")));
+        assert!(errors.contains(key) && errors.contains(step), "{errors}");
+    }
 }
 
 #[test]

@@ -13,15 +13,13 @@ use sha2::{Digest, Sha256};
 /// them.
 #[derive(Debug)]
 pub(super) struct ConfigEncoder {
-    accepts_patches: bool,
     configs: GatewayEncoder,
     base: Option<(GatewayConfig, ContentHash)>,
 }
 
 impl ConfigEncoder {
-    pub(super) fn new(configs: GatewayEncoder, accepts_patches: bool) -> Self {
+    pub(super) fn new(configs: GatewayEncoder) -> Self {
         Self {
-            accepts_patches,
             configs,
             base: None,
         }
@@ -53,7 +51,7 @@ impl ConfigEncoder {
             (message, hash)
         };
 
-        self.base = self.accepts_patches.then_some((config, hash));
+        self.base = Some((config, hash));
         wire::GatewayConfig {
             version: hash.version(),
             ..message
@@ -157,7 +155,7 @@ mod tests {
         let mut clusterset = Clusterset::new(gateway_config("east").trust);
         clusterset.clients = Some(clients.clone());
 
-        let mut encoder = ConfigEncoder::new(GatewayEncoder::default(), true);
+        let mut encoder = ConfigEncoder::new(GatewayEncoder::default());
         let mut config = GatewayConfig::try_from(encoder.encode(&clusterset)).unwrap();
 
         for groups in [Some([0, 1]), Some([0, 0]), None] {
@@ -166,7 +164,7 @@ mod tests {
             clusterset.clients = Some(clients.clone());
 
             let message = encoder.encode(&clusterset);
-            let whole = ConfigEncoder::new(GatewayEncoder::default(), false).encode(&clusterset);
+            let whole = ConfigEncoder::new(GatewayEncoder::default()).encode(&clusterset);
             assert_eq!(message.version, whole.version);
             assert!(message.udp_client_filters.is_empty());
 

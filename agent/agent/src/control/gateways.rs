@@ -25,14 +25,10 @@ const MAX_SENT: usize = 512;
 /// The state of a gateway.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct GatewayStatus {
-    /// The version of the binary; empty if it does not report one.
+    /// The version of the binary; empty before its first watch.
     pub program_version: String,
-    /// Whether its clients can name an endpoint.
-    pub selects_endpoints: bool,
     /// Whether it keeps the idle HTTP/1.1 connections of Envoys.
     pub keeps_connections: bool,
-    /// Whether it supports reverse sessions and relays.
-    pub knows_paths: bool,
     /// Whether it applies the policies of local Services to the clients of imports.
     pub filters_clients: bool,
     /// The version of its last report; `None` before the first report.
@@ -136,17 +132,13 @@ impl Gateways {
     pub(super) fn open_watch(&self, name: &str, request: WatchRequest) -> Option<GatewayWatch> {
         let WatchRequest {
             version,
-            selects_endpoints,
             keeps_connections,
-            knows_paths,
             filters_clients,
             ..
         } = request;
         let accepted = self.update(name, |status| {
             status.program_version = version;
-            status.selects_endpoints = selects_endpoints;
             status.keeps_connections = keeps_connections;
-            status.knows_paths = knows_paths;
             status.filters_clients = filters_clients;
             status.open_watches += 1;
             status.disconnected_at = None;
@@ -168,21 +160,18 @@ impl Gateways {
         let ConnectedGateway {
             name,
             version,
-            selects_endpoints,
             config_version,
             problems,
             keeps_connections,
-            knows_paths,
             filters_clients,
             drained_connections,
+            ..
         } = gateway;
 
         let accepted = self.update(&name, |status| {
             if status.open_watches == status.remote_watches {
                 status.program_version = version;
-                status.selects_endpoints = selects_endpoints;
                 status.keeps_connections = keeps_connections;
-                status.knows_paths = knows_paths;
                 status.filters_clients = filters_clients;
                 status.version = Some(config_version);
                 status.problems = problems;

@@ -8,7 +8,7 @@ mod updates;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use agent_ambient::PROTOCOL_VERSION;
+use agent_ambient::{OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION};
 use agent_api::NODE_PROTOCOL;
 use agent_api::gateway::{CalledRequest, CalledResponse};
 use agent_api::node::node_control_server::NodeControl;
@@ -21,12 +21,14 @@ use agent_xds::status::Nodes;
 use agent_xds::{MeshReceiver, ProxyAccount, XdsStatus};
 use bytes::Bytes;
 use federation_model::CertificateKind;
+use federation_model::release::UPGRADE_FIRST;
 use federation_model::traffic::TrafficReport;
 use federation_trust::csr;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::gateways::MAX_PROBLEM_CHARS;
@@ -143,12 +145,11 @@ impl NodeControlService {
         let service = self.clone();
         let revoked = caller.revoked.clone();
 
-        let offered = request
-            .metadata()
-            .get(NODE_PROTOCOL)
-            .and_then(|value| value.to_str().ok()?.parse().ok());
+        let version = protocol_version(request.metadata()).inspect_err(|status| {
+            tracing::warn!(proxy, error = status.message(), "refusing a node proxy");
+        })?;
         let node = self.hub.subscribe(&proxy);
-        let updates = updates::updates(node.clone(), offered.unwrap_or(1).min(PROTOCOL_VERSION));
+        let updates = updates::updates(node.clone(), version);
 
         let session = async move {
             let (last, reported) = watch::channel(NodeReport::default());
@@ -253,6 +254,48 @@ impl NodeControlService {
     }
 }
 
+/// The newest version of the protocol that the node proxy and the agent know.
+fn protocol_version(metadata: &MetadataMap) -> Result<u32, Status> {
+    let offered = metadata
+        .get(NODE_PROTOCOL)
+        .and_then(|value| value.to_str().ok()?.parse::<u32>().ok());
+
+    match offered {
+        Some(version) if version >= OLDEST_PROTOCOL_VERSION => Ok(version.min(PROTOCOL_VERSION)),
+        // After `Unauthenticated`, a machine would also refuse its connections.
+        _ => Err(Status::failed_precondition(format!(
+            "the release of isthmus-node is too old for the agent; {UPGRADE_FIRST}"
+        ))),
+    }
+}
+
 fn is_machine(proxy: &str) -> bool {
     proxy.contains(NAME_PREFIX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn offering(version: u32) -> MetadataMap {
+        let mut metadata = MetadataMap::new();
+        metadata.insert(NODE_PROTOCOL, version.into());
+        metadata
+    }
+
+    #[test]
+    fn agent_selects_the_newest_common_protocol_version() {
+        for (offered, expected) in [(5, 5), (PROTOCOL_VERSION + 1, PROTOCOL_VERSION)] {
+            assert_eq!(protocol_version(&offering(offered)).unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn agent_refuses_a_node_proxy_before_protocol_version_5() {
+        for metadata in [MetadataMap::new(), offering(4)] {
+            let status = protocol_version(&metadata).unwrap_err();
+            assert_eq!(status.code(), tonic::Code::FailedPrecondition);
+            assert!(status.message().contains(UPGRADE_FIRST), "{status}");
+        }
+    }
 }

@@ -12,6 +12,7 @@ use agent_xds::{MeshReceiver, TrafficCollector};
 use federation_api::convert::diagnostics::denials_from_wire;
 use federation_kit::grpc::{LocalPeer, TlsPeer};
 use federation_model::CaId;
+use federation_model::release::{UPGRADE_FIRST, is_too_old};
 use federation_model::traffic::TrafficReport;
 use federation_trust::{CertificateIssuer, csr, infra};
 use futures::future::BoxFuture;
@@ -27,6 +28,7 @@ use super::local_addresses::LocalAddressService;
 use super::peer_records::PeerRecordService;
 use super::probes::Probes;
 use crate::peer_records::PeerRecords;
+use crate::report_limits;
 
 /// Serves all east-west gateways of the cluster.
 #[derive(Debug, Clone)]
@@ -166,12 +168,23 @@ impl GatewayControl for GatewayControlService {
         };
         let request = request.into_inner();
         let name = check_name(request.gateway.clone())?;
-        let accepts_patches = request.accepts_patches;
         let filters_clients = request.filters_clients;
 
         if request.version.len() > MAX_NAME_BYTES {
             return Err(Status::invalid_argument(format!(
                 "version: more than {MAX_NAME_BYTES} bytes"
+            )));
+        }
+
+        if is_too_old(&request.version) {
+            let version = &request.version;
+            tracing::warn!(
+                gateway = name,
+                version,
+                "rejecting a gateway of an unsupported release"
+            );
+            return Err(Status::failed_precondition(format!(
+                "the agent does not support a gateway of the version {version:?}; {UPGRADE_FIRST}"
             )));
         }
 
@@ -184,7 +197,7 @@ impl GatewayControl for GatewayControlService {
         let config = self.config.clone();
         let mut configs = GatewayEncoder::new(name, self.has_assigned_ports);
         configs.ignores_client_filters = !filters_clients;
-        let encoder = ConfigEncoder::new(configs, accepts_patches);
+        let encoder = ConfigEncoder::new(configs);
         let stop = self.stop.clone();
 
         let watch = Watch {
@@ -216,7 +229,6 @@ impl GatewayControl for GatewayControlService {
         let drained = connections_from_wire(drained_connections)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
 
-        // Early builds of release 0.1 do not report their CA.
         let ca = authority.try_into().ok().map(CaId);
         let name = check_name(gateway)?;
 
@@ -288,6 +300,7 @@ impl GatewayControl for GatewayControlService {
         let name = &format!("{peer:?}");
         let mut request = request.into_inner();
         let denials = denials_from_wire(std::mem::take(&mut request.denials));
+        let limits = std::mem::take(&mut request.reached_limits);
         let report = TrafficReport::try_from(request)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         let traffic = &self.reports.traffic;
@@ -303,6 +316,7 @@ impl GatewayControl for GatewayControlService {
 
         traffic.add(&report);
         traffic.add_denials(denials);
+        traffic.add_reached_limits(limits.iter().map(|text| report_limits::cut(text)));
         Ok(Response::new(wire::CalledResponse {}))
     }
 }

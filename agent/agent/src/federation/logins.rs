@@ -35,12 +35,12 @@ impl Signer for ServerSigner {
             lifetime_seconds: lifetime.unwrap_or_default().as_secs(),
         };
 
-        let response = self.0.logins.login(&request).await.map_err(|error| {
-            if error.is_unimplemented() {
-                return "the federation servers have an earlier release; upgrade them: isthmus upgrade".to_owned();
-            }
-            error.chain()
-        })?;
+        let response = self
+            .0
+            .logins
+            .login(&request)
+            .await
+            .map_err(|error| error.chain())?;
 
         let bundle = Bundle::try_from(response.bundle.unwrap_or_default())
             .map_err(|error| format!("the servers have sent an invalid bundle: {error}"))?;

@@ -8,9 +8,9 @@ use std::time::{Duration, SystemTime};
 use agent_dns::SharedTable;
 use agent_xds::status::Nodes;
 use agent_xds::{NodeStatus, TrafficCollector};
-use federation_health::Diagnostics;
 use federation_health::diagnostics::MAX_NOTES;
 use federation_health::measurements::{GatewayState, Measurements, ProxyState};
+use federation_health::{Diagnostics, FailureKind};
 use federation_kit::build_info;
 use federation_kit::channel::wait_until;
 use federation_kit::drain::DrainWatcher;
@@ -177,6 +177,10 @@ impl Measuring {
         }
 
         let mut present = self.status.failures();
+        present.insert(
+            FailureKind::GatewayLimitReached,
+            self.traffic.reached_limits(),
+        );
         if let Some(replicas) = &self.replicas {
             replicas.add_failures(&mut present);
         }

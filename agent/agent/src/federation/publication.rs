@@ -3,23 +3,13 @@
 use std::sync::Arc;
 
 use agent_exports::LocalView;
-use agent_exports::local::LocalExport;
 use federation_client::publish::Publication;
 use federation_model::command::Registration;
 use federation_model::global_host::IngressHosts;
 use federation_model::named_gateway::OwnGateways;
-use federation_model::{Bundle, Export, InstanceId};
+use federation_model::{Bundle, InstanceId};
 
 use crate::config::Config;
-
-/// What all east-west gateways of the cluster support.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct GatewaySupport {
-    /// Exports can list their endpoints.
-    pub lists_endpoints: bool,
-    /// The cluster can use reverse sessions and relays.
-    pub knows_paths: bool,
-}
 
 /// Combines the registration of the cluster, its bundle and its valid exports.
 pub fn build(
@@ -29,19 +19,7 @@ pub fn build(
     gateways: OwnGateways,
     ingress_hosts: &IngressHosts,
     local: &LocalView,
-    support: GatewaySupport,
 ) -> Publication {
-    let export = |own: &LocalExport| {
-        if support.lists_endpoints {
-            Arc::clone(&own.export)
-        } else {
-            Arc::new(Export {
-                endpoint_list: None,
-                ..Export::clone(&own.export)
-            })
-        }
-    };
-
     Publication {
         registration: Registration {
             cluster: config.cluster.clone(),
@@ -52,9 +30,7 @@ pub fn build(
             trust_domain: config.trust_domain.clone(),
             gateways: gateways.addresses,
             named_gateways: gateways.named,
-            connectivity: support
-                .knows_paths
-                .then(|| config.connectivity.published.clone()),
+            connectivity: Some(config.connectivity.published.clone()),
             ingress_hosts: ingress_hosts.clone(),
             claims: Default::default(),
             provisional_vips: Default::default(),
@@ -63,7 +39,7 @@ pub fn build(
         exports: local
             .exports
             .iter()
-            .map(|(id, own)| (id.clone(), export(own)))
+            .map(|(id, own)| (id.clone(), Arc::clone(&own.export)))
             .collect(),
     }
 }

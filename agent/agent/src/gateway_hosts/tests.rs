@@ -61,7 +61,7 @@ async fn slow_name_delays_no_other_and_answers_survive_a_restart() {
     let view = Arc::new(view(&["hung.example", "lb.example"]));
     hosts.follow(&[], &view);
     hosts.changed().await.unwrap();
-    trigger.drain(std::time::Duration::from_secs(60)).await;
+    trigger.drain(Duration::from_secs(60)).await;
     task.await.unwrap();
 
     let (restarted, _) = GatewayHosts::load(file);

@@ -102,8 +102,8 @@ impl Certificates {
             .or_else(|| self.valid().next())
     }
 
-    /// The next `caBundle` of a webhook. Only the leader removes certificates: while none leads, an
-    /// agent of a release before 0.2 may serve with its own.
+    /// The next `caBundle` of a webhook. Only the leader removes certificates, so a follower with
+    /// an outdated copy of the Secret removes none that is in use.
     pub fn ca_bundle(&self, current: &str, is_leader: bool) -> String {
         let kept = if is_leader { "" } else { current };
         let missing = self

@@ -76,9 +76,10 @@ mod tests {
             telemetry: false,
             pull_secrets: Vec::new(),
             resources: Default::default(),
-            client_address: None,
+            client_address: Default::default(),
             version: None,
             user: Default::default(),
+            salt: String::new(),
         };
 
         let review = json!({ "kind": "AdmissionReview", "request": { "uid": "7", "object": pod } });

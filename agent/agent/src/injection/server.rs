@@ -72,7 +72,12 @@ impl Injector {
                 .copied()
         };
 
-        self.settings.with_user(user())
+        // The API server gives each review a random id.
+        let id = review.pointer("/request/uid").and_then(Value::as_str);
+        Settings {
+            salt: id.unwrap_or_default().to_owned(),
+            ..self.settings.with_user(user())
+        }
     }
 }
 

@@ -78,6 +78,7 @@ impl SidecarTasks {
             telemetry: sidecars.telemetry.is_some(),
             version: Some(build_info::VERSION.to_owned()),
             user: Default::default(),
+            salt: String::new(),
         };
 
         let wait_image = sidecars

@@ -3,64 +3,51 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use agent_objects::source_state::SourceState;
 use federation_kit::drain::DrainWatcher;
-use federation_kit::exit::chain;
+use federation_kit::state_file::{Format, StateFile};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use super::{JwksByUrl, NONE, named_urls};
 use crate::storage::DataDir;
-use crate::storage::data_dir::{MAX_FILE_BYTES, read_json, save_json};
+use crate::storage::data_dir::MAX_FILE_BYTES;
 
 const FILE: &str = "token-keys.json";
-const VERSION: u32 = 1;
 
 #[derive(Serialize, Deserialize)]
 struct Saved {
-    version: u32,
     /// By URL.
     keys: BTreeMap<String, Arc<str>>,
 }
 
+fn file(data: &DataDir) -> StateFile<Saved> {
+    StateFile::new(data.file(FILE), MAX_FILE_BYTES, Format::json_object())
+}
+
 /// The JWKS of the last run. A file that cannot be read is ignored. Blocking.
 pub fn load(data: &DataDir) -> JwksByUrl {
-    match read_json::<Saved>(&data.file(FILE)) {
-        Ok(Some(saved)) if saved.version == VERSION => Arc::new(saved.keys),
-        Ok(_) => JwksByUrl::default(),
-        Err(error) => {
-            tracing::warn!(error = %chain(&error), "cannot load the saved JWKS; fetching it again");
-            JwksByUrl::default()
-        }
-    }
+    let saved = file(data).load_or_log();
+    saved.map(|saved| Arc::new(saved.keys)).unwrap_or_default()
 }
 
 /// Saves each change until the agent stops.
 pub async fn save_changes(
     data: Arc<DataDir>,
     source: watch::Receiver<Arc<SourceState>>,
-    mut keys: watch::Receiver<JwksByUrl>,
+    keys: watch::Receiver<JwksByUrl>,
     drain: DrainWatcher,
 ) {
-    loop {
-        tokio::select! {
-            Ok(()) = keys.changed() => {}
-            () = drain.wait() => return,
-        }
-
+    let content = move |keys: JwksByUrl| {
         let state = Arc::clone(&source.borrow());
-        let keys = fitting(&keys.borrow_and_update(), &named_urls(&state));
-        save_json(
-            data.file(FILE),
-            Saved {
-                version: VERSION,
-                keys,
-            },
-            "JWKS",
-        )
+        let keys = fitting(&keys, &named_urls(&state));
+        Some(Saved { keys })
+    };
+    file(&data)
+        .save_changes(keys, content, Duration::ZERO, drain)
         .await;
-    }
 }
 
 /// The keys that fit into a file that can be read again. The namespaces with the most bytes lose
@@ -101,7 +88,7 @@ mod tests {
 
     use super::*;
 
-    const LONG: std::time::Duration = std::time::Duration::from_secs(30);
+    const LONG: Duration = Duration::from_secs(30);
 
     /// One RequestAuthentication with a URL for each host.
     fn source(hosts: &[&str]) -> Arc<SourceState> {

@@ -1,6 +1,4 @@
-//! Decides whether exports list their endpoints, what the lists promise, and whether the cluster
-//! uses reverse sessions and relays. That depends on all east-west gateways of the cluster, which
-//! can have an earlier release during an upgrade.
+//! Follows what all east-west gateways of the cluster support.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,18 +14,14 @@ use crate::control::gateways::{GatewayStatus, Gateways};
 /// The time within which a running gateway connects to its agent again.
 const RECONNECT_TIME: Duration = Duration::from_secs(10);
 
-/// What other clusters may rely on only if all gateways do it.
+/// What the agent may rely on only if all gateways do it.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Capability {
-    /// Clients can name an endpoint. Otherwise exports have no lists.
-    SelectsEndpoints,
-    /// The idle HTTP/1.1 connections of Envoys stay open.
+    /// The idle HTTP/1.1 connections of Envoys stay open. A gateway with a short
+    /// `limits.idle_seconds` closes them.
     KeepsConnections,
-    /// Clients can name the cluster in the SNI. Otherwise it publishes no connectivity, like a
-    /// release before 0.3.
-    KnowsPaths,
     /// The gateways apply NetworkPolicies to local clients. Otherwise these clients connect directly
-    /// to the isolated pods of an active cluster.
+    /// to the isolated pods of an active cluster. Gateways of release 0.5 lack it.
     FiltersClients,
 }
 
@@ -46,7 +40,6 @@ impl Capability {
         let mut lists = own.filter_map(|export| export.endpoint_list.as_ref());
 
         match self {
-            Self::SelectsEndpoints => has_no_exports || lists.next().is_some(),
             Self::KeepsConnections => {
                 has_no_exports
                     || lists.any(|list| {
@@ -55,19 +48,13 @@ impl Capability {
                             .any(|it| it.class.keeps_connections())
                     })
             }
-            Self::KnowsPaths => view
-                .clusters
-                .get(cluster)
-                .is_none_or(|own| own.connectivity.is_some()),
             Self::FiltersClients => true,
         }
     }
 
     fn is_supported_by(self, gateway: &GatewayStatus) -> bool {
         match self {
-            Self::SelectsEndpoints => gateway.selects_endpoints,
             Self::KeepsConnections => gateway.keeps_connections,
-            Self::KnowsPaths => gateway.knows_paths,
             Self::FiltersClients => gateway.filters_clients,
         }
     }

@@ -23,7 +23,7 @@ pub(crate) struct Exports {
     /// Whether all gateways keep the idle HTTP/1.1 connections of Envoys.
     pub(crate) keeps_connections: watch::Receiver<bool>,
     /// To the disk.
-    pub(crate) saved: watch::Sender<Option<SavedExports>>,
+    pub(crate) saved: watch::Sender<SavedExports>,
 }
 
 impl Exports {
@@ -47,7 +47,6 @@ impl Exports {
         let settings = self.views.take_new_settings();
 
         self.saved.send_if_modified(|saved| {
-            let saved = saved.get_or_insert_default();
             let has_changed = settings.is_some()
                 || saved.learned != learned
                 || !rank_alike(&saved.links, &failover.links);
@@ -64,8 +63,7 @@ impl Exports {
     /// Starts a write if the pods have changed.
     pub(super) fn save_pods(&self, pods: &LastPods) {
         self.saved.send_if_modified(|saved| {
-            let saved = &mut saved.get_or_insert_default().last_pods;
-            std::mem::replace(saved, pods.clone()) != *pods
+            std::mem::replace(&mut saved.last_pods, pods.clone()) != *pods
         });
     }
 

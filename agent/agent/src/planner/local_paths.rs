@@ -4,18 +4,65 @@
 //! clusters behind NAT.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use agent_imports::LocalPaths;
-use federation_kit::exit::chain;
+use federation_kit::daemon::Process;
+use federation_kit::state_file::{Format, StateFile};
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 
 use super::Planner;
 use crate::config::Config;
-use crate::storage::data_dir::{read_json, save_json};
+use crate::storage::data_dir::MAX_FILE_BYTES;
 
-fn file(config: &Config) -> PathBuf {
-    config.data_dir.join("internal-gateways.json")
+/// Release 0.5 ignores this form after a rollback, and lists the gateways again.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(from = "AnyRelease")]
+struct Saved {
+    addresses: Vec<SocketAddr>,
+}
+
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum AnyRelease {
+    /// Release 0.5 and earlier releases have saved only the list.
+    List(Vec<SocketAddr>),
+    Object {
+        addresses: Vec<SocketAddr>,
+    },
+}
+
+impl From<AnyRelease> for Saved {
+    fn from(saved: AnyRelease) -> Self {
+        let (AnyRelease::List(addresses) | AnyRelease::Object { addresses }) = saved;
+        Self { addresses }
+    }
+}
+
+fn file(data_dir: &Path) -> StateFile<Saved> {
+    let path = data_dir.join("internal-gateways.json");
+    StateFile::new(path, MAX_FILE_BYTES, Format::json_object())
+}
+
+/// Starts to save the addresses that are sent to the returned channel.
+pub(crate) fn save_local_paths(
+    config: &Config,
+    process: &Process,
+) -> watch::Sender<Vec<SocketAddr>> {
+    let (listed, changes) = watch::channel(Vec::new());
+    let saving = file(&config.data_dir).save_changes(
+        changes,
+        |addresses| Some(Saved { addresses }),
+        Duration::ZERO,
+        process.drain.clone(),
+    );
+    process
+        .tasks
+        .spawn("addresses of the local gateways", saving);
+    listed
 }
 
 /// The paths at the start. Blocking.
@@ -23,12 +70,8 @@ pub(crate) fn saved_local_paths(config: &Config) -> LocalPaths {
     let connectivity = &config.connectivity;
     let mut internal_addresses = connectivity.internal_gateways.clone();
     if connectivity.internal_port.is_some() {
-        match read_json::<Vec<SocketAddr>>(&file(config)) {
-            Ok(saved) => internal_addresses.extend(saved.into_iter().flatten()),
-            Err(error) => {
-                tracing::warn!(error = %chain(&error), "ignoring the saved addresses of the local gateways")
-            }
-        }
+        let saved = file(&config.data_dir).load_or_log().unwrap_or_default();
+        internal_addresses.extend(saved.addresses);
     }
 
     LocalPaths {
@@ -39,7 +82,7 @@ pub(crate) fn saved_local_paths(config: &Config) -> LocalPaths {
 
 impl Planner {
     /// Follows the gateways that the API server lists. Returns whether they changed.
-    pub(super) async fn update_local_paths(&mut self) -> bool {
+    pub(super) fn update_local_paths(&mut self) -> bool {
         let connectivity = &self.config.connectivity;
         let pods = self
             .kubernetes
@@ -68,12 +111,26 @@ impl Planner {
             .paths
             .internal_addresses = addresses;
 
-        save_json(
-            file(&self.config),
-            listed,
-            "addresses of the local gateways",
-        )
-        .await;
+        self.listed_gateways.send_replace(listed);
         true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use federation_kit::state_file::json_version;
+
+    use super::*;
+
+    #[test]
+    fn list_of_release_0_5_is_read_and_saved_with_a_version() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = file(directory.path());
+        std::fs::write(file.path(), r#"["10.0.0.1:15444"]"#).unwrap();
+
+        file.save(&file.load().unwrap().unwrap()).unwrap();
+        assert_eq!(json_version(&std::fs::read(file.path()).unwrap()), Some(1));
+        let saved = file.load().unwrap().unwrap();
+        assert_eq!(saved.addresses, ["10.0.0.1:15444".parse().unwrap()]);
     }
 }

@@ -8,9 +8,7 @@ use agent_dns::record::TTL_SECONDS;
 use agent_exports::LocalView;
 use agent_exports::local::LocalExports;
 use agent_imports::VipView;
-use agent_imports::pod_access::{
-    AddressMode, FailoverClients, LocalPath, PodAccess, ServiceAccess, Withheld,
-};
+use agent_imports::pod_access::{LocalPath, PodAccess, ServiceAccess};
 use agent_ir::memo::is_new;
 use agent_mcs::names::READABLE_SUFFIX;
 use agent_objects::source_state::SourceState;
@@ -24,17 +22,12 @@ use super::PolicyPaths;
 /// EndpointSlice, and a cached address of an IP family that the pods lack must expire. The margin
 /// is for another replica, which can change its answers later.
 const SWITCH_TIME: Duration = Duration::from_secs(TTL_SECONDS as u64 + 2);
-/// Maximum number of isolated imports that keep their VIPs. Each takes one of 2,768 node ports,
-/// which no quota counts.
-const MAX_VIPS: usize = 500;
-const MAX_VIPS_PER_NAMESPACE: usize = 100;
 /// In a namespace with more NetworkPolicies, each export counts as isolated. This limits the work
 /// for each plan.
 const MAX_POLICIES: usize = 100;
 
 #[derive(Debug)]
 pub(crate) struct PodAccessTracker {
-    mode: AddressMode,
     /// Whether each export counts as selected by a NetworkPolicy.
     is_always_direct: bool,
     /// Until when the gateways forward to local pods, for derived Services that were seen before
@@ -54,9 +47,8 @@ struct Inputs {
 }
 
 impl PodAccessTracker {
-    pub(crate) fn new(mode: AddressMode, is_always_direct: bool) -> Self {
+    pub(crate) fn new(is_always_direct: bool) -> Self {
         Self {
-            mode,
             is_always_direct,
             forwarded_until: BTreeMap::new(),
             inputs: None,
@@ -88,7 +80,7 @@ impl PodAccessTracker {
         }
 
         PodAccess {
-            mode: self.mode,
+            has_derived_services: true,
             services: self.services.clone(),
             ..PodAccess::default()
         }
@@ -153,8 +145,6 @@ impl PodAccessTracker {
         policies: &PolicyPaths,
     ) {
         let is_always_direct = self.is_always_direct || policies.has_unevaluated_policy;
-        let mut vips_by_namespace = BTreeMap::new();
-        let mut all_vips = 0;
 
         // A pod of a headless Service can have an export of its own.
         for (id, own) in &local.exports {
@@ -180,14 +170,6 @@ impl PodAccessTracker {
                 LocalPath::Direct
             };
 
-            let vips = vips_by_namespace.entry(&id.namespace).or_insert(0);
-            if *vips < MAX_VIPS_PER_NAMESPACE && all_vips < MAX_VIPS {
-                *vips += 1;
-                all_vips += 1;
-            } else {
-                access.withheld = Some(Withheld::Vips);
-            }
-
             let families = spec
                 .and_then(|spec| spec.ip_families.as_deref())
                 .unwrap_or_default();
@@ -208,11 +190,9 @@ fn mark_guarded_services(
     policies: &PolicyPaths,
 ) {
     for (id, guard) in &policies.guards {
-        if guard.filters_at_gateways() {
-            services.entry(id.clone()).or_default().failover = match guard.blocked_by {
-                Some(_) => FailoverClients::None,
-                None => FailoverClients::Filtered,
-            };
+        if guard.filters_at_gateways() && guard.blocked_by.is_some() {
+            let access = services.entry(id.clone()).or_default();
+            access.has_unevaluated_policy = true;
         }
     }
 }
@@ -306,49 +286,20 @@ mod tests {
             "missing rule",
         ));
 
-        let tracker = &mut PodAccessTracker::new(AddressMode::Vip, false);
+        let tracker = &mut PodAccessTracker::new(false);
         assert_eq!(path(tracker, &source, Instant::now()), LocalPath::Direct);
     }
 
     #[test]
-    fn isolated_imports_of_one_namespace_cannot_take_all_node_ports() {
-        let mut local = LocalView::default();
-        for (namespace, number) in
-            (0..6).flat_map(|namespace| (0..150).map(move |number| (namespace, number)))
-        {
-            let own = LocalExport::new(testing::export("east", &format!("n{namespace}/s{number}")));
-            local.exports.insert(own.export.service.clone(), own.into());
-        }
-
-        let tracker = &mut PodAccessTracker::new(AddressMode::Vip, true);
-        let access = tracker.update(
-            &SourceState::default(),
-            &local,
-            &VipView::unmapped(),
-            PolicyPaths::default(),
-            Instant::now(),
-        );
-
-        let with_vips = |namespace: &str| {
-            let all = access
-                .services
-                .iter()
-                .filter(|(id, _)| id.namespace.as_str() == namespace);
-            all.filter(|(_, access)| access.withheld.is_none()).count()
-        };
-        assert_eq!(["n0", "n4", "n5"].map(with_vips), [100, 100, 0]);
-    }
-
-    #[test]
     fn gateways_forward_to_local_pods_until_clients_have_had_time() {
-        let tracker = &mut PodAccessTracker::new(AddressMode::Vip, false);
+        let tracker = &mut PodAccessTracker::new(false);
         let start = Instant::now();
         assert_eq!(
             path(tracker, &objects("other", Some(false)), start),
             LocalPath::Gateway
         );
 
-        // A leader of the previous release never makes the Service direct.
+        // The time starts only when the leader has made the Service direct.
         let later = start + 10 * SWITCH_TIME;
         assert_eq!(
             path(tracker, &objects("demo", Some(false)), later),
@@ -371,7 +322,7 @@ mod tests {
 
     #[test]
     fn new_import_and_restarted_agent_never_forward_to_isolated_pods() {
-        let tracker = &mut PodAccessTracker::new(AddressMode::Vip, false);
+        let tracker = &mut PodAccessTracker::new(false);
         let now = Instant::now();
         assert_eq!(
             path(tracker, &objects("demo", None), now),
@@ -383,7 +334,7 @@ mod tests {
             LocalPath::Direct
         );
 
-        let always = &mut PodAccessTracker::new(AddressMode::Vip, true);
+        let always = &mut PodAccessTracker::new(true);
         assert_eq!(
             path(always, &objects("other", Some(true)), now),
             LocalPath::Direct

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 
 use super::KubernetesPlanner;
 use crate::config::Config;
-use crate::federation::publication::{self, GatewaySupport};
+use crate::federation::publication;
 use crate::gateway_hosts::GatewayHosts;
 
 #[derive(Debug)]
@@ -23,10 +23,6 @@ pub(crate) struct Publisher {
     pub(crate) instance: InstanceId,
     /// The global hosts to publish.
     pub(crate) ingress_hosts: watch::Receiver<Arc<IngressHosts>>,
-    /// Whether the published exports list their endpoints.
-    pub(crate) lists_endpoints: watch::Receiver<bool>,
-    /// Whether all gateways support reverse sessions and relays.
-    pub(crate) knows_paths: watch::Receiver<bool>,
     pub(crate) last: Memo<PublicationInput, Publication>,
     /// To the federation.
     pub(crate) publication: watch::Sender<Arc<Publication>>,
@@ -41,7 +37,6 @@ pub(crate) struct PublicationInput {
     gateways: OwnGateways,
     hosts: Arc<IngressHosts>,
     local: Arc<LocalView>,
-    support: GatewaySupport,
     handover: Handover,
 }
 
@@ -59,10 +54,6 @@ impl Publisher {
             gateways,
             hosts: Arc::clone(&self.ingress_hosts.borrow_and_update()),
             local: Arc::clone(local),
-            support: GatewaySupport {
-                lists_endpoints: *self.lists_endpoints.borrow_and_update(),
-                knows_paths: *self.knows_paths.borrow_and_update(),
-            },
             handover,
         };
         let publication = self
@@ -83,11 +74,8 @@ impl Publisher {
 
     /// Waits for a changed input.
     pub(super) async fn changed(&mut self) {
-        tokio::select! {
-            Ok(()) = self.ingress_hosts.changed() => {}
-            Ok(()) = self.lists_endpoints.changed() => {}
-            Ok(()) = self.knows_paths.changed() => {}
-            else => pending().await,
+        if self.ingress_hosts.changed().await.is_err() {
+            pending::<()>().await;
         }
     }
 }
@@ -101,7 +89,6 @@ impl PublicationInput {
             self.gateways.clone(),
             &self.hosts,
             &self.local,
-            self.support,
         );
         self.handover.add_to(&mut publication.registration);
         publication

@@ -74,7 +74,7 @@ fn fixture() -> Fixture {
         gateways_known: false,
         objects_complete: false,
         prefers_zones: false,
-        pod_access: PodAccessTracker::new(Default::default(), false),
+        pod_access: PodAccessTracker::new(false),
         direct: Arc::default(),
         remote: Arc::default(),
         creatable_namespaces: Arc::default(),

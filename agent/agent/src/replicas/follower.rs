@@ -156,9 +156,10 @@ fn connected(gateways: &BTreeMap<String, GatewayStatus>) -> Vec<ConnectedGateway
     own.map(|(name, status)| ConnectedGateway {
         name: name.clone(),
         version: status.program_version.clone(),
-        selects_endpoints: status.selects_endpoints,
+        // Without these two, a leader of release 0.5 publishes no endpoint lists and no paths.
+        selects_endpoints: true,
+        knows_paths: true,
         keeps_connections: status.keeps_connections,
-        knows_paths: status.knows_paths,
         filters_clients: status.filters_clients,
         config_version: status.version.clone().unwrap_or_default(),
         problems: status.problems.clone(),

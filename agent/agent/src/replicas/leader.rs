@@ -7,7 +7,6 @@ use agent_api::replica::{
     ConnectedGateway, CountRequest, CountResponse, FollowerUpdate, Observations,
 };
 use agent_kubernetes::lease::Role;
-use agent_xds::demand;
 use agent_xds::rejection::Reporter;
 use federation_health::measurements::Measurements;
 use federation_kit::channel::wait_until;
@@ -30,8 +29,6 @@ use crate::load::PeerRole;
 
 /// Interval and timeout of HTTP/2 pings. They end the stream of a replica whose node has failed.
 const KEEPALIVE: Duration = Duration::from_secs(3);
-/// The usual time between the measurements of a follower.
-const MEASUREMENT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Serves the other replicas.
 #[derive(Debug)]
@@ -120,19 +117,6 @@ impl FollowerStream {
 
         match update.measurements.map(Measurements::try_from) {
             Some(Ok(mut measurements)) => {
-                if !self.exchange.load.has_demand() {
-                    let replica = demand::Reporter {
-                        namespace: "",
-                        name: &update.name,
-                        interval: MEASUREMENT_INTERVAL,
-                    };
-
-                    self.plane
-                        .traffic
-                        .demand()
-                        .record_traffic(replica, &measurements.traffic);
-                }
-
                 self.plane
                     .traffic
                     .add(&std::mem::take(&mut measurements.traffic));

@@ -43,11 +43,6 @@ impl LoadExchange {
         }
     }
 
-    /// Whether the peer has sent its demand. A replica of a release before 0.3 never does.
-    pub(super) fn has_demand(&self) -> bool {
-        self.received.is_some()
-    }
-
     /// Waits for something that the peer does not know. Cancel-safe.
     pub(super) async fn next(&mut self) -> wire::Observations {
         loop {

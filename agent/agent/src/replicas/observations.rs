@@ -33,7 +33,7 @@ pub(super) struct Exchange {
     probes_until: Option<Instant>,
     /// The last change of the used clusters that was sent.
     used_until: u64,
-    pub(super) load: LoadExchange,
+    load: LoadExchange,
     records: RecordExchange,
     /// Only to followers. The leader learns the calls of all proxies from the measurements.
     called: Option<watch::Receiver<BTreeMap<ServiceId, Instant>>>,

@@ -183,7 +183,7 @@ fn describe(pod: &SystemPod, others: OtherNodes, evictions: u32) -> Option<Strin
 
     let component = match pod.component {
         Component::Gateway => "east-west gateways",
-        Component::Replica | Component::SoleAgent => "agents",
+        Component::Replica => "agents",
     };
     Some(format!(
         "all {component} run on the node {}; {next}",

@@ -12,7 +12,7 @@ use agent_kubernetes::lease::{Election, Replica, Role};
 use agent_kubernetes::system_pods::{Component, SystemPod};
 use federation_health::measurements::Measurements;
 use federation_health::{FailureKind, LocalFailures};
-use federation_kit::channel::{send_if_changed, wait_until};
+use federation_kit::channel::wait_until;
 use federation_kit::daemon::Process;
 use federation_kit::drain::DrainWatcher;
 use federation_kit::exit::{Exit, Failure, OrExit};
@@ -81,9 +81,6 @@ pub(crate) struct Replicas {
     nodes: Nodes,
     followers: Followers,
     to_leader: watch::Sender<Measurements>,
-    /// Whether another replica is of a release whose proxies do not know the cluster IPs of
-    /// imports.
-    pub(crate) has_earlier_release: watch::Receiver<bool>,
 }
 
 impl Replicas {
@@ -243,12 +240,8 @@ impl ReplicaTasks {
         delay_readiness(has_server, process);
         let nodes = Nodes::start(&api, &name, &role, process);
 
-        let (earlier_release, has_earlier_release) = watch::channel(false);
         let state = ReplicaState {
-            name: name.clone(),
             data,
-            is_eligible: watch::Sender::new(false),
-            earlier_release,
             bundles: self.bundles,
         };
         let election = Election {
@@ -258,7 +251,6 @@ impl ReplicaTasks {
                 name: name.clone(),
                 address: SocketAddr::new(ip, self.incoming.local_addr().port()).to_string(),
             },
-            is_eligible: state.is_eligible.subscribe(),
             is_isolated: nodes.is_isolated.clone(),
             was_leader: state.data.file(LEADER_FILE).exists(),
             role: leadership.role.clone(),
@@ -271,7 +263,7 @@ impl ReplicaTasks {
         );
         tasks.spawn(
             "replica state",
-            state.follow(role.clone(), nodes.pods.clone(), trust, drain.clone()),
+            state.follow(role.clone(), trust, drain.clone()),
         );
         leadership.spawn_writer(process, "state backup", move |_| backup.clone().run());
 
@@ -302,7 +294,6 @@ impl ReplicaTasks {
             nodes,
             followers,
             to_leader,
-            has_earlier_release,
         }
     }
 }
@@ -318,12 +309,9 @@ fn delay_readiness(mut has_server: watch::Receiver<bool>, process: &Process) {
     });
 }
 
-/// What follows from the role, the pods and the CAs.
+/// What follows from the role and the CAs.
 struct ReplicaState {
-    name: String,
     data: Arc<DataDir>,
-    is_eligible: watch::Sender<bool>,
-    earlier_release: watch::Sender<bool>,
     bundles: SharedBundles,
 }
 
@@ -331,41 +319,15 @@ impl ReplicaState {
     async fn follow(
         self,
         mut role: watch::Receiver<Role>,
-        mut pods: watch::Receiver<Option<Vec<SystemPod>>>,
         mut trust: watch::Receiver<Arc<ClusterTrust>>,
         drain: DrainWatcher,
     ) {
-        let mut reported = None;
         loop {
             tokio::select! {
                 Ok(()) = role.changed() => self.record_role(&role.borrow_and_update()),
-                Ok(()) = pods.changed() => {
-                    let sole = pods.borrow_and_update().iter().flatten().find(|pod| pod.component == Component::SoleAgent).map(|pod| pod.name.clone());
-                    self.compare_releases(pods.borrow().as_deref().unwrap_or_default());
-                    send_if_changed(&self.is_eligible, sole.is_none());
-                    if sole.is_some() && sole != reported {
-                        tracing::info!(pod = sole, "no replica leads while an agent of an earlier release runs");
-                        reported = sole;
-                    }
-                }
                 Ok(()) = trust.changed() => self.bundles.set(BundleSet::from_bundles([&trust.borrow_and_update().bundle]).0),
                 () = drain.wait() => return,
             }
-        }
-    }
-
-    /// If its own pod looks like one of an earlier release, the chart is older than the image, and
-    /// the pods show nothing.
-    fn compare_releases(&self, pods: &[SystemPod]) {
-        let earlier: Vec<_> = pods
-            .iter()
-            .filter(|pod| pod.knows_only_vips)
-            .map(|pod| &pod.name)
-            .collect();
-
-        let has_earlier = !earlier.is_empty() && !earlier.contains(&&self.name);
-        if send_if_changed(&self.earlier_release, has_earlier) && has_earlier {
-            tracing::info!(pods = ?earlier, "imports use only VIPs and gateways while an agent of an earlier release runs");
         }
     }
 

@@ -14,7 +14,6 @@ pub(super) fn ready_pod(name: &str) -> SystemPod {
         name: name.to_owned(),
         component,
         is_ready: true,
-        knows_only_vips: false,
         admin: None,
         node: name.split('-').nth(1).unwrap().to_owned(),
         uses_pod_network: true,

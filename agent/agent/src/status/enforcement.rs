@@ -26,7 +26,7 @@ impl StatusPage {
 
         page.proxies = self.xds.progress();
         for (name, gateway) in self.gateways.all() {
-            // A gateway closes connections when it applies a configuration. An earlier release does
+            // A gateway closes connections when it applies a configuration. Release 0.5 does
             // not close all connections to an old primary.
             let is_current = gateway.program_version.starts_with(build_info::VERSION);
             if gateway.open_watches > gateway.remote_watches {

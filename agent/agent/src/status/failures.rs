@@ -19,9 +19,12 @@ use crate::report_limits;
 /// A failure that ends sooner is not reported. Retries resolve those of a start, or of a restarted
 /// API server.
 const GRACE: Duration = Duration::from_secs(10);
-/// No retry resolves these, and a script that drains nodes must see them before its next step.
-const WITHOUT_GRACE: [FailureKind; 2] =
-    [FailureKind::NodeUnreachable, FailureKind::ReplicasShareNode];
+/// No retry resolves these. A script that drains nodes must see the first two before its next step.
+const WITHOUT_GRACE: [FailureKind; 3] = [
+    FailureKind::NodeUnreachable,
+    FailureKind::ReplicasShareNode,
+    FailureKind::GatewayLimitReached,
+];
 
 /// Since when each kind of failure has lasted.
 #[derive(Debug, Default)]

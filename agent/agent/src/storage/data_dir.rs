@@ -7,7 +7,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use federation_kit::exit::chain;
 use federation_kit::files::{self, FileError};
 use federation_model::{ClusterId, InstanceId, TrustDomain};
 use serde::{Deserialize, Serialize};
@@ -28,7 +27,7 @@ pub(crate) const MAX_FILE_BYTES: u64 = 1024 * 1024;
 pub struct DataDir {
     path: PathBuf,
     instance: InstanceId,
-    defaults_to_cluster_ips: bool,
+    awaits_upgrade: bool,
     /// Increases when an identity file changes.
     identity_changes: watch::Sender<u64>,
     /// Signals that identity files were replaced by those of another replica.
@@ -56,9 +55,12 @@ struct Owner {
     clusterset: TrustDomain,
     cluster: ClusterId,
     instance: InstanceId,
-    /// Missing in installations that began with VIPs as the only addresses of imports.
+    /// After a rollback, it makes release 0.5 choose cluster IPs for `imports.addresses = "auto"`.
     #[serde(default)]
     cluster_ips: bool,
+    /// Whether a release after 0.5 has created the installation, or has checked its upgrade.
+    #[serde(default)]
+    after_0_5: bool,
 }
 
 /// Read first, because the other fields depend on the version.
@@ -153,6 +155,7 @@ impl DataDir {
                     cluster,
                     instance,
                     cluster_ips: true,
+                    after_0_5: true,
                 };
 
                 write_json(&path.join(OWNER), &owner)?;
@@ -163,7 +166,7 @@ impl DataDir {
         Ok(Self {
             path: path.to_owned(),
             instance: owner.instance,
-            defaults_to_cluster_ips: owner.cluster_ips,
+            awaits_upgrade: !owner.after_0_5,
             identity_changes: watch::Sender::new(0),
             identity_restores: watch::Sender::new(()),
             identity_lock: Mutex::new(()),
@@ -255,10 +258,20 @@ impl DataDir {
         &self.instance
     }
 
-    /// Whether imports get cluster IPs unless the configuration decides. An upgrade does not change
-    /// it.
-    pub fn defaults_to_cluster_ips(&self) -> bool {
-        self.defaults_to_cluster_ips
+    /// Whether release 0.5 or earlier has created the installation, and no agent had called
+    /// [`Self::record_upgrade`] when the directory was opened.
+    pub(crate) fn awaits_upgrade(&self) -> bool {
+        self.awaits_upgrade
+    }
+
+    /// Records that the installation has passed the checks of an upgrade. Blocking.
+    pub(crate) fn record_upgrade(&self) -> Result<(), DataDirError> {
+        let Some(mut owner) = read_owner(&self.path)? else {
+            return Ok(());
+        };
+        owner.cluster_ips = true;
+        owner.after_0_5 = true;
+        write_json(&self.file(OWNER), &owner)
     }
 
     /// The path of a file in the directory.
@@ -384,20 +397,6 @@ pub(crate) fn write_json(path: &Path, value: &impl Serialize) -> Result<(), Data
         source,
     })?;
     Ok(files::write_atomic(path, &bytes, 0o600)?)
-}
-
-/// Replaces a JSON file in the background. A failure is only logged, because the agent works
-/// without the file.
-pub(crate) async fn save_json(
-    path: PathBuf,
-    value: impl Serialize + Send + 'static,
-    content: &'static str,
-) {
-    match tokio::task::spawn_blocking(move || write_json(&path, &value)).await {
-        Ok(Ok(())) => {}
-        Ok(Err(error)) => tracing::error!(error = %chain(&error), content, "file not saved"),
-        Err(error) => tracing::error!(%error, content, "file not saved"),
-    }
 }
 
 #[cfg(test)]

@@ -3,27 +3,28 @@
 //!
 //! If the file is missing or damaged, the agent takes the ports from the cluster's EndpointSlices.
 
+use std::convert::identity;
 use std::sync::Arc;
+use std::time::Duration;
 
 use agent_mcs::EgressPorts;
 use agent_mcs::egress_ports::{PortRange, SavedPorts};
 use federation_kit::drain::DrainWatcher;
-use federation_kit::exit::chain;
+use federation_kit::state_file::{Format, StateFile};
 use tokio::sync::watch;
 
-use super::data_dir::{DataDir, read_json};
+use super::data_dir::{DataDir, MAX_FILE_BYTES};
 
 const FILE: &str = "egress-ports.json";
 
+fn file(data: &DataDir) -> StateFile<SavedPorts> {
+    StateFile::new(data.file(FILE), MAX_FILE_BYTES, Format::json_object())
+}
+
 /// Loads the saved ports; `None` if there are none that can be read. Blocking.
 pub fn load(data: &DataDir, range: PortRange) -> Option<EgressPorts> {
-    match read_json::<SavedPorts>(&data.file(FILE)) {
-        Ok(saved) => saved.map(|saved| EgressPorts::restore(range, saved)),
-        Err(error) => {
-            tracing::error!(error = %chain(&error), "cannot load the egress ports; using those of the EndpointSlices");
-            None
-        }
-    }
+    let saved = file(data).load_or_log()?;
+    Some(EgressPorts::restore(range, saved))
 }
 
 /// Writes every change to disk until the drain, then the last one. Gateways do not wait for the
@@ -33,7 +34,9 @@ pub async fn save_changes(
     changes: watch::Receiver<Option<SavedPorts>>,
     drain: DrainWatcher,
 ) {
-    super::changes::save(data.file(FILE), "egress ports", changes, drain).await;
+    file(&data)
+        .save_changes(changes, identity, Duration::ZERO, drain)
+        .await;
 }
 
 #[cfg(test)]
@@ -43,7 +46,7 @@ mod tests {
 
     use super::*;
 
-    const LONG: std::time::Duration = std::time::Duration::from_secs(30);
+    const LONG: Duration = Duration::from_secs(30);
 
     #[tokio::test]
     async fn egress_ports_survive_restart_and_damaged_file_is_ignored() {

@@ -224,9 +224,9 @@
       - {port: {number: 9091, protocol: HTTP}, defaultEndpoint: ':9091'}
   requests:
   - {url: 'http://web/', seen: {port: 8083, source: 127.0.0.1}}
-  - {url: 'h2c://web:81/', seen: {port: 8082, source: {contains: 10.0.0.2}}}
-  - {url: 'http://web:91/', seen: {port: 9091, source: {contains: 10.0.0.2}}}
-  - {url: 'h2c://web:82/', seen: {port: 8082, source: {contains: 10.0.0.2}}}
+  - {url: 'h2c://web:81/', seen: {port: 8082, source: 169.254.15.6}}
+  - {url: 'http://web:91/', seen: {port: 9091, source: 169.254.15.6}}
+  - {url: 'h2c://web:82/', seen: {port: 8082, source: 169.254.15.6}}
 
 - name: a ServiceEntry needs no dot in its host, no ports and no endpoints
   resources:

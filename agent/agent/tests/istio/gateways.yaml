@@ -94,9 +94,9 @@
       - {match: [{uri: {exact: /auto}}], route: [{destination: {host: web, port: {number: 91}}}]}
       - {match: [{uri: {exact: /grpc-web}}], route: [{destination: {host: web, port: {number: 83}}}]}
   requests:
-  - {from: internet, url: 'http://shop.example.com/auto', seen: &one {protocol: HTTP/1.1, headers: {x-forwarded-client-cert: {not: null}}}}
-  - {from: internet, url: 'h2c://shop.example.com/auto', seen: *one}
-  - {from: internet, url: 'h2c://shop.example.com/http', seen: *one}
+  - {from: internet, url: 'http://shop.example.com/auto', seen: {protocol: HTTP/1.1}}
+  - {from: internet, url: 'h2c://shop.example.com/auto', seen: {protocol: HTTP/1.1}}
+  - {from: internet, url: 'h2c://shop.example.com/http', seen: &one {protocol: HTTP/1.1, headers: {x-forwarded-client-cert: {not: null}}}}
   - {from: internet, url: 'http://shop.example.com/http2', seen: &two {protocol: HTTP/2.0, headers: {x-forwarded-client-cert: {not: null}}}}
 
 - name: a gateway sends the protocol of the client if a destination rule says so
@@ -107,10 +107,10 @@
   requests:
   - {from: internet, url: 'http://shop.example.com/http', seen: *one}
   - {from: internet, url: 'http://shop.example.com/http2', seen: *one}
-  - {from: internet, url: 'http://shop.example.com/auto', seen: *one}
+  - {from: internet, url: 'http://shop.example.com/auto', seen: {protocol: HTTP/1.1}}
   - {from: internet, url: 'h2c://shop.example.com/http', seen: *two}
   - {from: internet, url: 'h2c://shop.example.com/http2', seen: *two}
-  - {from: internet, url: 'h2c://shop.example.com/auto', seen: *two}
+  - {from: internet, url: 'h2c://shop.example.com/auto', seen: {protocol: HTTP/2.0}}
 
 - name: the sidecar of a server translates grpc-web on a port that declares it
   resources:

@@ -9,6 +9,7 @@
 - name: the pods of a headless Service get mTLS with each form of the host
   resources:
     Service peers: {clusterIP: None, selector: {app: web}, ports: [{name: http, port: 8080}, {name: auto, port: 9091}]}
+    PeerAuthentication default: {mtls: {mode: STRICT}}
   requests:
   - {url: 'http://peers.demo.svc.cluster.local:8080/', seen: &mtls {headers: {x-forwarded-client-cert: {contains: sa/client}}}}
   - {url: 'http://peers:8080/', headers: {host: peers}, seen: *mtls}
@@ -16,12 +17,12 @@
   - {url: 'http://peers:8080/', headers: {host: 'member-0.peers:8080'}, seen: *mtls}
   - {url: 'http://peers:8080/', headers: {host: 'member-0.peers.demo.svc.cluster.local:4444'}, seen: *mtls}
   - {url: 'http://10.0.0.21:8080/', pods: [web-v1], seen: *mtls}
-  - {url: 'http://peers.demo.svc.cluster.local:9091/', seen: *mtls}
-  - {url: 'http://peers:9091/', headers: {host: peers}, seen: *mtls}
-  - {url: 'http://peers:9091/', headers: {host: 'peers.demo.svc:4444'}, seen: *mtls}
-  - {url: 'http://peers:9091/', headers: {host: 'member-0.peers:9091'}, seen: *mtls}
-  - {url: 'http://peers:9091/', headers: {host: 'member-0.peers.demo.svc.cluster.local:4444'}, seen: *mtls}
-  - {url: 'http://10.0.0.21:9091/', headers: {host: 10.0.0.21}, pods: [web-v1], seen: *mtls}
+  - {url: 'http://peers.demo.svc.cluster.local:9091/'}
+  - {url: 'http://peers:9091/', headers: {host: peers}}
+  - {url: 'http://peers:9091/', headers: {host: 'peers.demo.svc:4444'}}
+  - {url: 'http://peers:9091/', headers: {host: 'member-0.peers:9091'}}
+  - {url: 'http://peers:9091/', headers: {host: 'member-0.peers.demo.svc.cluster.local:4444'}}
+  - {url: 'http://10.0.0.21:9091/', headers: {host: 10.0.0.21}, pods: [web-v1]}
 
 - name: Services for the same pods can share a port or a target port
   resources:
@@ -38,15 +39,16 @@
 
 - name: an ExternalName Service has all ports of its target
   resources:
+    PeerAuthentication default: {mtls: {mode: STRICT}}
     Service bare: {type: ExternalName, externalName: web.demo.svc.cluster.local}
     Service listed: {type: ExternalName, externalName: web.demo.svc.cluster.local, ports: &http [{name: http, port: 80}]}
   requests:
   - {url: 'http://bare/', seen: *mtls}
-  - {url: 'http://bare:91/', seen: *mtls}
+  - {url: 'http://bare:91/'}
   - {url: 'tcp://bare:90'}
   - {url: 'https://bare/'}
   - {url: 'http://listed/', seen: *mtls}
-  - {url: 'http://listed:91/', seen: *mtls}
+  - {url: 'http://listed:91/'}
   - {url: 'tcp://listed:90'}
   - {url: 'https://listed/'}
 

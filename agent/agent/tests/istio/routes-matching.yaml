@@ -99,16 +99,18 @@
   - {from: web-v1, url: 'https://external.example.com/', pods: [external]}
 
 - name: sidecars detect the protocol of undeclared ports
+  resources:
+    PeerAuthentication default: {mtls: {mode: STRICT}}
   requests:
   - {url: 'http://web/', seen: {host: web, headers: &mtls {x-forwarded-client-cert: {contains: sa/client}}}}
-  - {url: 'http://web:91/', seen: {host: 'web:91', protocol: HTTP/1.1, headers: *mtls}}
+  - {url: 'http://web:91/', seen: {host: 'web:91', protocol: HTTP/1.1}}
   - {url: 'tcp://web:90', seen: {protocol: TCP}}
   - {url: 'tcp://web:91', seen: {protocol: TCP}}
   - url: 'h2c://web:82/shop.Cart/Add'
     method: POST
     headers: &grpc {content-type: application/grpc}
     seen: {host: 'web:82', protocol: HTTP/2.0, headers: *mtls}
-  - {url: 'h2c://web:91/shop.Cart/Add', method: POST, headers: *grpc, seen: {host: 'web:91', protocol: HTTP/2.0, headers: *mtls}}
+  - {url: 'h2c://web:91/shop.Cart/Add', method: POST, headers: *grpc, seen: {host: 'web:91', protocol: HTTP/2.0}}
 
 - name: HTTP/1.0 without a host reaches the server
   reported: without a protocol

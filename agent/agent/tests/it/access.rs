@@ -6,6 +6,7 @@
 //! then has a header that only forwarded ones have.
 
 mod authorizer;
+mod early_close;
 mod evaluator;
 mod gateway;
 pub mod greeting;

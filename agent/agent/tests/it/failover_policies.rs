@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use crate::support::agent::{RunningAgent, agent_config, write_token};
+use crate::support::gateway::{next_config, watch_request};
 
 const NETWORK_POLICIES: &str = "/apis/networking.k8s.io/v1/networkpolicies";
 const CILIUM_POLICIES: &str = "/apis/cilium.io/v2/ciliumnetworkpolicies";
@@ -131,17 +132,17 @@ impl East {
         let socket = format!("unix:{}/agent.sock", self.root.path().display());
         let mut agent = GatewayControlClient::new(connect_local(&parse::<LocalAddr>(&socket)));
         let request = WatchRequest {
-            gateway: "gateway".to_owned(),
             filters_clients,
-            ..WatchRequest::default()
+            ..watch_request("gateway")
         };
         let mut stream = agent.watch(request).await.unwrap().into_inner();
 
+        let mut last = None;
         let mut seen = None;
         loop {
             let message = timeout(DEADLINE, stream.message()).await;
             let message = message.unwrap_or_else(|_| panic!("{seen:?} instead of {expected:?}"));
-            let config = GatewayConfig::try_from(message.unwrap().unwrap()).unwrap();
+            let config = next_config(last.as_ref(), message.unwrap().unwrap());
 
             seen = reached(&config, FRIEND).zip(reached(&config, STRANGER));
             if seen
@@ -150,6 +151,7 @@ impl East {
             {
                 return;
             }
+            last = Some(config);
         }
     }
 }

@@ -11,13 +11,17 @@ use agent_data_plane::GatewayConfig;
 use agent_harness::LocalApiServer;
 use agent_ir::{Clusterset, GatewayEncoder};
 use agent_testkit::clusterset::{config, egress, gateway_target, port};
+use federation_kit::build_info;
 use federation_kit::grpc::connect_local;
+use federation_model::release::UPGRADE_FIRST;
 use federation_model::{AppProtocol, CaId};
 use federation_testkit::ca::Ca;
 use federation_testkit::within_deadline;
 use federation_trust::{Identity, PrivateKey};
 use tonic::Code;
 use tonic::transport::Channel;
+
+use crate::support::gateway::{next_config, watch_request};
 
 fn client(agent: &LocalApiServer) -> GatewayControlClient<Channel> {
     GatewayControlClient::new(connect_local(&agent.address))
@@ -73,17 +77,12 @@ async fn patches_lead_to_the_same_configuration_and_version() {
     let agent = LocalApiServer::start(&east).await;
     let mut expected = config([("east", &east), ("west", &west)]);
     agent.config.set(expected.clone());
-    let watch = async |gateway: &str, accepts_patches| {
-        let request = WatchRequest {
-            gateway: gateway.to_owned(),
-            accepts_patches,
-            ..Default::default()
-        };
+    let watch = async |gateway: &str| {
+        let request = watch_request(gateway);
         let mut stream = client(&agent).watch(request).await.unwrap().into_inner();
         (stream.message().await.unwrap().unwrap(), stream)
     };
-    let (_, mut old) = watch("old", false).await;
-    let (first, mut new) = watch("new", true).await;
+    let (first, mut stream) = watch("running").await;
     let mut version = first.version.clone();
     let mut patched = GatewayConfig::try_from(first).unwrap();
 
@@ -115,8 +114,8 @@ async fn patches_lead_to_the_same_configuration_and_version() {
         change(&mut expected);
         agent.config.set(expected.clone());
 
-        let whole = within_deadline(old.message()).await.unwrap().unwrap();
-        let message = within_deadline(new.message()).await.unwrap().unwrap();
+        let message = within_deadline(stream.message()).await.unwrap().unwrap();
+        let (whole, _) = watch("restarted").await;
         assert_eq!(
             (&message.version, whole.base_version.as_str()),
             (&whole.version, "")
@@ -149,10 +148,7 @@ async fn watch_sends_configuration_and_changes() {
         let mut client = client.clone();
         async move {
             client
-                .watch(WatchRequest {
-                    gateway: "gw-0".to_owned(),
-                    ..Default::default()
-                })
+                .watch(watch_request("gw-0"))
                 .await
                 .unwrap()
                 .into_inner()
@@ -170,10 +166,8 @@ async fn watch_sends_configuration_and_changes() {
     let first = stream.message().await.unwrap().unwrap();
     assert!(!first.version.is_empty());
     let version = first.version.clone();
-    assert_eq!(
-        GatewayConfig::try_from(first).unwrap(),
-        GatewayEncoder::default().encode(&expected)
-    );
+    let first = GatewayConfig::try_from(first).unwrap();
+    assert_eq!(first, GatewayEncoder::default().encode(&expected));
 
     let echo = port("demo/echo", 80);
     let groups = [vec![gateway_target(
@@ -189,15 +183,12 @@ async fn watch_sends_configuration_and_changes() {
     assert_ne!(second.version, version);
     let version = second.version.clone();
     assert_eq!(
-        GatewayConfig::try_from(second).unwrap(),
+        next_config(Some(&first), second),
         GatewayEncoder::default().encode(&expected)
     );
     // Other gateways get the same version of the same configuration.
     let mut other = client
-        .watch(WatchRequest {
-            gateway: "gw-1".to_owned(),
-            ..Default::default()
-        })
+        .watch(watch_request("gw-1"))
         .await
         .unwrap()
         .into_inner();
@@ -226,6 +217,7 @@ async fn watch_sends_configuration_and_changes() {
     let version = Some(version);
     let applied_sequence = 2;
     let status = GatewayStatus {
+        program_version: build_info::version().to_owned(),
         version,
         problems,
         open_watches: 1,
@@ -241,6 +233,29 @@ async fn watch_sends_configuration_and_changes() {
     assert!(within_deadline(other.message()).await.unwrap().is_none());
     within_deadline(agent.task).await.unwrap();
     assert_eq!(agent.gateways.all()["gw-0"].open_watches, 0);
+}
+
+#[tokio::test]
+async fn gateway_of_a_release_before_0_5_is_rejected_with_the_next_step() {
+    let east = Ca::new("east");
+    let agent = LocalApiServer::start(&east).await;
+    agent.config.set(config([("east", &east)]));
+    let watch = async |version: &str| {
+        let request = WatchRequest {
+            version: version.to_owned(),
+            ..watch_request("gateway")
+        };
+        client(&agent).watch(request).await.map(drop)
+    };
+
+    for version in ["", "0.4.0 (69e45f08)"] {
+        let status = watch(version).await.unwrap_err();
+        assert_eq!(status.code(), Code::FailedPrecondition);
+        assert!(status.message().ends_with(UPGRADE_FIRST), "{status}");
+    }
+    assert!(agent.gateways.all().is_empty());
+
+    watch("0.5.0 (6616b36c)").await.unwrap();
 }
 
 #[tokio::test]
@@ -261,10 +276,7 @@ async fn number_and_length_of_gateway_names_are_limited() {
 
         assert_eq!(
             client
-                .watch(WatchRequest {
-                    gateway,
-                    ..Default::default()
-                })
+                .watch(watch_request(&gateway))
                 .await
                 .unwrap_err()
                 .code(),
@@ -299,15 +311,7 @@ async fn number_and_length_of_gateway_names_are_limited() {
     let mut watches = Vec::new();
     for n in 0..64 {
         let gateway = format!("watcher-{n}");
-        watches.push(
-            client
-                .watch(WatchRequest {
-                    gateway,
-                    ..Default::default()
-                })
-                .await
-                .unwrap(),
-        );
+        watches.push(client.watch(watch_request(&gateway)).await.unwrap());
     }
 
     let report = ReportRequest {

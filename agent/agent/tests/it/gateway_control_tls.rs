@@ -30,11 +30,7 @@ fn with<T>(authorization: &str, message: T) -> Request<T> {
 }
 
 fn watch() -> WatchRequest {
-    WatchRequest {
-        gateway: "isthmus-gateway-0".to_owned(),
-        selects_endpoints: true,
-        ..Default::default()
-    }
+    crate::support::gateway::watch_request("isthmus-gateway-0")
 }
 
 async fn rejection(call: impl Future<Output = Result<(), Status>>) -> Status {

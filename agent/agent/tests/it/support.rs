@@ -2,6 +2,7 @@
 
 pub mod agent;
 pub mod backend;
+pub mod gateway;
 pub mod ingress;
 pub mod mesh;
 pub mod peers;

@@ -8,7 +8,7 @@ use agent_policy::Authorization;
 use serde::{Deserialize, Serialize};
 
 use super::OwnChanges;
-use crate::{Member, NodeConfig};
+use crate::{NodeConfig, PodConfig};
 
 /// The rules of some pods of one update. The pods themselves have empty rules in that update.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,20 +20,50 @@ pub(crate) struct SharedRules {
     waypoint: Option<Arc<Authorization>>,
 }
 
+/// The rules in the configuration of one pod.
+struct PodRules<'a> {
+    uid: &'a String,
+    connection: &'a mut Arc<Authorization>,
+    waypoint: Option<&'a mut Arc<Authorization>>,
+}
+
+impl<'a> PodRules<'a> {
+    fn new(uid: &'a String, pod: &'a mut PodConfig) -> Option<Self> {
+        let Some(member) = pod.member.as_mut().map(Arc::make_mut) else {
+            return Some(Self {
+                uid,
+                connection: &mut pod.datagram_policy.as_mut()?.policy.rules,
+                waypoint: None,
+            });
+        };
+
+        Some(Self {
+            uid,
+            connection: &mut member.policy.rules,
+            waypoint: member.waypoint.as_mut().map(|it| &mut it.rules),
+        })
+    }
+}
+
 impl OwnChanges {
-    pub(super) fn share_rules(&mut self) {
+    fn pod_rules(&mut self) -> impl Iterator<Item = PodRules<'_>> {
+        let pods = self.pods.iter_mut();
+        pods.filter_map(|(uid, pod)| PodRules::new(uid, Arc::make_mut(pod.as_mut()?)))
+    }
+
+    pub(crate) fn share_rules(&mut self) {
         let mut all: Vec<SharedRules> = Vec::new();
 
-        for (uid, member) in self.members_mut() {
-            let connection = take(&mut member.policy.rules);
-            let waypoint = member.waypoint.as_mut().map(|it| take(&mut it.rules));
+        for pod in self.pod_rules() {
+            let connection = take(pod.connection);
+            let waypoint = pod.waypoint.map(take);
             let is_same =
                 |it: &&mut SharedRules| it.connection == connection && it.waypoint == waypoint;
 
             if let Some(known) = all.iter_mut().find(is_same) {
-                known.pods.insert(uid.clone());
+                known.pods.insert(pod.uid.clone());
             } else {
-                let pods = BTreeSet::from([uid.clone()]);
+                let pods = BTreeSet::from([pod.uid.clone()]);
                 all.push(SharedRules {
                     pods,
                     connection,
@@ -51,13 +81,10 @@ impl OwnChanges {
             let connection = reuse(shared.connection, config);
             let waypoint = shared.waypoint.map(|rules| reuse(rules, config));
 
-            for (_, member) in self
-                .members_mut()
-                .filter(|(uid, _)| shared.pods.contains(*uid))
-            {
-                member.policy.rules = Arc::clone(&connection);
-                if let Some((own, rules)) = member.waypoint.as_mut().zip(waypoint.as_ref()) {
-                    own.rules = Arc::clone(rules);
+            for pod in self.pod_rules().filter(|it| shared.pods.contains(it.uid)) {
+                *pod.connection = Arc::clone(&connection);
+                if let Some((own, rules)) = pod.waypoint.zip(waypoint.as_ref()) {
+                    *own = Arc::clone(rules);
                 }
             }
         }
@@ -65,12 +92,16 @@ impl OwnChanges {
 }
 
 fn reuse(rules: Arc<Authorization>, config: &NodeConfig) -> Arc<Authorization> {
-    fn of_member(member: &Member) -> impl Iterator<Item = &Arc<Authorization>> {
-        let of_waypoint = member.waypoint.iter().map(|waypoint| &waypoint.rules);
-        of_waypoint.chain([&member.policy.rules])
-    }
+    let mut known = config.pods.values().flat_map(|pod| rules_of(pod));
+    known.find(|it| **it == rules).cloned().unwrap_or(rules)
+}
 
-    let members = config.pods.values().filter_map(|pod| pod.member.as_deref());
-    let equal = members.flat_map(of_member).find(|known| **known == rules);
-    equal.cloned().unwrap_or(rules)
+fn rules_of(pod: &PodConfig) -> impl Iterator<Item = &Arc<Authorization>> {
+    let member = pod.member.as_deref();
+    let all = [
+        member.map(|it| &it.policy.rules),
+        member.and_then(|it| Some(&it.waypoint.as_ref()?.rules)),
+        pod.datagram_policy.as_ref().map(|it| &it.policy.rules),
+    ];
+    all.into_iter().flatten()
 }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
-use agent_ir::{BackendId, Ir, Workload};
+use agent_ir::{BackendId, DataPlaneMode, Ir, Workload};
 use federation_model::Namespace;
 
 /// The pods whose configuration can differ although they have not changed themselves.
@@ -85,6 +85,10 @@ impl<'a> AffectedPods<'a> {
     }
 
     fn includes(&self, pod: &Workload) -> bool {
+        if pod.mode == DataPlaneMode::Sidecar {
+            return self.namespaces.contains(&pod.namespace);
+        }
+
         pod.mode.is_ambient()
             && (self.is_each_pod
                 || self.namespaces.contains(&pod.namespace)

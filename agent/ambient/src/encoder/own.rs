@@ -8,7 +8,7 @@ use agent_ir::{AmbientNode, Backend, ClientView, Ir};
 
 use super::routes::addresses;
 use crate::changes::{OwnChanges, diff};
-use crate::{Member, PodConfig, Route};
+use crate::{DatagramPolicy, Member, PodConfig, Route};
 
 /// The fields of [`crate::NodeConfig`] with these names.
 #[derive(Debug, Default)]
@@ -33,6 +33,7 @@ impl OwnPart {
                 addresses: pod.addresses.clone(),
                 network,
                 member: Member::new(ir, pod).map(Arc::new),
+                datagram_policy: DatagramPolicy::new(ir, pod),
             };
             part.pods.insert(uid.clone(), config.into());
 
@@ -67,15 +68,16 @@ impl OwnPart {
             common.is_some_and(|common| {
                 (&common.port, &common.hints, &common.locality)
                     != (&own.port, &own.hints, &own.locality)
+                    || common.policy.origination() != own.policy.origination()
             })
         };
 
         let before = self.class_routes.len();
         for backend in client.own_backends().filter(differs) {
-            let waypoint = ir.routing_waypoint(&backend.id);
+            let routing = ir.ambient_routing(&backend.id);
             for address in addresses(backend) {
                 let place = backend.relevant_place(&node.topology);
-                let route = Route::new(backend, waypoint, place, &ir.trust().cluster);
+                let route = Route::new(backend, &routing, place, &ir.trust().cluster);
                 self.class_routes
                     .insert((Arc::clone(class), address), route.into());
             }

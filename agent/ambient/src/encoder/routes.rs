@@ -64,7 +64,7 @@ impl RouteEncoder {
             return stale;
         }
 
-        // The inputs of `Ir::routing_waypoint`.
+        // The inputs of `Ir::ambient_routing`.
         let routes = ir.for_waypoints().routes();
         let waypoints = Vec::from_iter(ir.waypoints.changes(&last.waypoints));
         if routes != last.for_waypoints().routes()
@@ -108,16 +108,18 @@ impl RouteEncoder {
             return;
         };
 
-        let waypoint = ir.routing_waypoint(id);
+        let routing = ir.ambient_routing(id);
         let mut local = ir
             .waypoints
             .group(|(namespace, _)| namespace.cmp(&id.port.service.namespace));
-        if waypoint.is_some_and(|used| local.all(|(_, other)| other.id != used.id)) {
+        if let Some(used) = &routing.waypoint
+            && local.all(|(_, other)| other.id != used.waypoint.id)
+        {
             self.with_foreign_waypoint.insert(id.clone());
         }
 
         self.count += 1;
-        let route = SharedRoute::new(self.count, backend, waypoint, &ir.trust().cluster);
+        let route = SharedRoute::new(self.count, backend, routing, &ir.trust().cluster);
         if self
             .by_backend
             .get(id)

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use agent_ir::waypoint::Waypoint;
-use agent_ir::{Backend, Topology};
+use agent_ir::{AmbientRouting, Backend, Topology};
 use federation_model::ClusterId;
 
 use super::json;
@@ -20,7 +19,7 @@ pub(crate) struct SharedRoute {
     /// Identifies the version.
     number: u64,
     backend: Arc<Backend>,
-    waypoint: Option<Arc<Waypoint>>,
+    routing: AmbientRouting,
     cluster: ClusterId,
     /// The JSON of the route or of its changes, once a node has needed it.
     encoded: Mutex<BTreeMap<Audience, Option<Arc<str>>>>,
@@ -38,13 +37,13 @@ impl SharedRoute {
     pub(super) fn new(
         number: u64,
         backend: &Arc<Backend>,
-        waypoint: Option<&Arc<Waypoint>>,
+        routing: AmbientRouting,
         cluster: &ClusterId,
     ) -> Self {
         Self {
             number,
             backend: Arc::clone(backend),
-            waypoint: waypoint.cloned(),
+            routing,
             cluster: cluster.clone(),
             encoded: Mutex::default(),
         }
@@ -56,7 +55,7 @@ impl SharedRoute {
 
     /// Whether all nodes get the same from both. A backend has much that node proxies do not read.
     pub(super) fn is_equivalent(&self, other: &Self) -> bool {
-        if self.backend == other.backend && self.waypoint == other.waypoint {
+        if self.backend == other.backend && self.routing == other.routing {
             return true;
         }
 
@@ -89,7 +88,7 @@ impl SharedRoute {
     }
 
     fn route(&self, place: Option<&Topology>) -> Route {
-        Route::new(&self.backend, self.waypoint.as_ref(), place, &self.cluster)
+        Route::new(&self.backend, &self.routing, place, &self.cluster)
     }
 
     fn cached(

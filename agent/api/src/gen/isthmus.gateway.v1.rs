@@ -121,7 +121,7 @@ pub struct GatewayConfig {
     /// Gateways of other clusters to probe.
     #[prost(message, repeated, tag = "8")]
     pub peers: ::prost::alloc::vec::Vec<PeerCluster>,
-    /// Like ingress and egress, for UDP. Gateways before 0.3 ignore them.
+    /// Like ingress and egress, for UDP.
     #[prost(message, repeated, tag = "9")]
     pub udp_ingress: ::prost::alloc::vec::Vec<IngressRoute>,
     #[prost(message, repeated, tag = "10")]
@@ -132,7 +132,7 @@ pub struct GatewayConfig {
     /// Absent if the gateway connects only directly.
     #[prost(message, optional, tag = "12")]
     pub paths: ::core::option::Option<Paths>,
-    /// The drains of this cluster that have reached 0 %. Gateways before 0.3 ignore them.
+    /// The drains of this cluster that have reached 0 %.
     #[prost(message, repeated, tag = "13")]
     pub drains: ::prost::alloc::vec::Vec<CompletedDrain>,
     /// IP addresses of ready endpoints that the drain of a zone has removed from the UDP ports. Their flows continue.
@@ -422,7 +422,7 @@ pub struct EgressListener {
     /// Session affinity: a client keeps its target while that exists.
     #[prost(bool, tag = "8")]
     pub sticky: bool,
-    /// The port declares no protocol. `app` is then TCP, which gateways of releases before 0.3 accept.
+    /// The port declares no protocol. `app` is then TCP.
     #[prost(bool, tag = "9")]
     pub undeclared: bool,
     /// With `sticky`: how long a gateway remembers the target of an idle client; 0: not at all.
@@ -503,10 +503,10 @@ pub struct ReportRequest {
     /// The CA that issued the gateway's current certificate, as SHA-256 of its name and key. Empty without a certificate.
     #[prost(bytes = "vec", tag = "4")]
     pub authority: ::prost::alloc::vec::Vec<u8>,
-    /// One entry for each of `GatewayConfig.drains`. Empty from releases before 0.3. A change alone causes at most one report per second.
+    /// One entry for each of `GatewayConfig.drains`. A change alone causes at most one report per second.
     #[prost(message, repeated, tag = "5")]
     pub drained_connections: ::prost::alloc::vec::Vec<DrainedConnections>,
-    /// Absent without a certificate, and from releases before 0.4.
+    /// Absent without a certificate.
     #[prost(message, optional, tag = "6")]
     pub certificate: ::core::option::Option<Validity>,
 }
@@ -563,7 +563,7 @@ pub struct ProbedCluster {
     #[prost(string, repeated, tag = "9")]
     pub unreachable: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Totals since the start of the gateway, over its inbound and outbound TCP connections with the cluster. TLS that it only relays to a
-    /// sidecar has an unknown source, and is not included. All zero from releases before 0.3.
+    /// sidecar has an unknown source, and is not included.
     #[prost(uint64, tag = "10")]
     pub sent_bytes: u64,
     #[prost(uint64, tag = "11")]
@@ -578,7 +578,7 @@ pub struct ProbedCluster {
     /// Many recent messages to the nearest gateway needed a retransmission.
     #[prost(bool, tag = "15")]
     pub is_lossy: bool,
-    /// The shortest recent round trip to the nearest gateway, and the time since the last one. Both are absent from releases before 0.5.
+    /// The shortest recent round trip to the nearest gateway, and the time since the last one.
     #[prost(uint32, tag = "16")]
     pub min_micros: u32,
     #[prost(uint32, optional, tag = "17")]
@@ -614,6 +614,9 @@ pub struct CalledRequest {
     /// The connections from other clusters that a policy has denied.
     #[prost(message, repeated, tag = "3")]
     pub denials: ::prost::alloc::vec::Vec<::federation_api::federation::Denial>,
+    /// The limits for which a gateway has refused connections, as texts for operators.
+    #[prost(string, repeated, tag = "4")]
+    pub reached_limits: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CalledResponse {}

@@ -30,7 +30,7 @@ pub struct NodeUpdate {
     /// `agent_ambient::Changes` as JSON, so that the agent and the node proxy share the types and the interpreter of policies.
     #[prost(bytes = "vec", tag = "2")]
     pub changes: ::prost::alloc::vec::Vec<u8>,
-    /// The version of `changes`: the newest one that both sides know. Agents that know only version 1 send 0.
+    /// The version of `changes`: the newest one that both sides know.
     #[prost(uint32, tag = "3")]
     pub version: u32,
 }

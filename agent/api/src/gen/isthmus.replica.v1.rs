@@ -55,7 +55,7 @@ pub struct Observations {
     pub probes: ::prost::alloc::vec::Vec<crate::gateway::ProbedRequest>,
     #[prost(message, repeated, tag = "2")]
     pub used_clusters: ::prost::alloc::vec::Vec<UsedClusters>,
-    /// Absent if it has not changed. Releases before 0.3 never send it.
+    /// Absent if it has not changed.
     #[prost(message, optional, tag = "3")]
     pub demand: ::core::option::Option<Demand>,
     /// Only from the leader. Absent if there are no new ones.

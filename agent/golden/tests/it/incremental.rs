@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use agent_ambient::{NodeConfig, PROTOCOL_VERSION};
+use agent_ambient::NodeConfig;
 use agent_policy::Semantics;
 use agent_testkit::node_stream::NodeStream;
 use agent_translate::analysis::{Inventory, PodInventory};
@@ -63,12 +63,8 @@ fn check_steps(semantics: Semantics, cases: &[&String], steps: &[usize]) {
 
     let mut agent = Pipeline::new(semantics);
 
-    let mut node_proxies = NODE_PROXIES.map(|proxy| {
-        (
-            NodeStream::new(proxy, PROTOCOL_VERSION),
-            NodeConfig::default(),
-        )
-    });
+    let mut node_proxies =
+        NODE_PROXIES.map(|proxy| (NodeStream::new(proxy), NodeConfig::default()));
     let mut pods = PodInventory::default();
 
     let mut last = <[Snapshot; 7]>::default();
@@ -93,7 +89,7 @@ fn check_steps(semantics: Semantics, cases: &[&String], steps: &[usize]) {
 
         for (proxy, (stream, config)) in NODE_PROXIES.iter().zip(&mut node_proxies) {
             let mut fresh = NodeConfig::default();
-            if NodeStream::new(proxy, 3)
+            if NodeStream::new(proxy)
                 .update(&mut fresh, &fresh_results.translation.ir)
                 .is_some()
             {

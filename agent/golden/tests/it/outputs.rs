@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
+use agent_ambient::{Changes, NodeConfig};
 use agent_ir::{GatewayEncoder, Ir};
 use agent_policy::Semantics;
 use agent_testkit::node_stream::NodeStream;
@@ -35,6 +36,7 @@ pub(super) fn nodes() -> [(&'static str, NodeInfo); 7] {
             version: None,
             has_telemetry: account == "cart",
             keeps_client_address: false,
+            scrape_targets: Vec::new(),
             meta,
         }
     };
@@ -223,11 +225,18 @@ pub(super) const NODE_PROXIES: [&str; 2] = ["node-a", "demo/machine:vm"];
 fn node_proxies(Translation { ir, .. }: &Translation) -> Vec<Output> {
     let mut outputs = Vec::new();
     for proxy in NODE_PROXIES {
-        // The last version in which each pod has its own copy of the rules.
-        let Some(message) = NodeStream::new(proxy, 3).message(ir) else {
+        let Some(message) = NodeStream::new(proxy).message(ir) else {
             continue;
         };
-        let message: serde_json::Map<_, _> = serde_json::from_str(&message).unwrap();
+
+        // The message has equal rules only once. The outputs show them in each pod.
+        let mut config = NodeConfig::default();
+        let changes: Changes = serde_json::from_str(&message).unwrap();
+        changes.apply(&mut config);
+
+        let mut message: serde_json::Map<String, Value> = serde_json::from_str(&message).unwrap();
+        message.remove("rules");
+        message.insert("pods".to_owned(), json!(Vec::from_iter(&config.pods)));
 
         for (field, value) in message {
             let Value::Array(entries) = value else {

@@ -140,7 +140,6 @@ fn cluster_behind_nat_is_reached_at_the_local_gateways_or_at_a_relay() {
     for (east, expected) in [
         (testing::with_relays("east", &[]), vec![INTERNAL, SOUTH]),
         (testing::behind_nat("east", &[]), vec![SOUTH]),
-        (testing::cluster("east"), vec![]),
     ] {
         let planned = plan(
             &clusterset(east, west()),
@@ -196,16 +195,10 @@ fn only_exporters_are_probed_through_a_relay() {
 
 #[test]
 fn envoys_behind_an_http_proxy_connect_through_the_local_gateways() {
-    for (west, of_envoys) in [
-        (testing::with_relays("west", &[]), INTERNAL),
-        (testing::cluster("west"), WEST),
-    ] {
-        let planned = plan(
-            &clusterset(testing::behind_nat("east", &[]), west),
-            "east",
-            true,
-            &FailoverContext::default(),
-        );
-        assert_eq!(addresses(&planned), [[WEST], [of_envoys]]);
-    }
+    let all = clusterset(
+        testing::behind_nat("east", &[]),
+        testing::with_relays("west", &[]),
+    );
+    let planned = plan(&all, "east", true, &FailoverContext::default());
+    assert_eq!(addresses(&planned), [[WEST], [INTERNAL]]);
 }

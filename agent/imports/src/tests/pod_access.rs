@@ -5,10 +5,9 @@ use agent_ir::dns::DnsKind;
 use federation_model::IpFamily;
 
 use super::fixture::{Clusterset, config, facts};
-use crate::pod_access::{AddressMode, LocalPath, PodAccess, ServiceAccess};
+use crate::pod_access::{LocalPath, PodAccess, ServiceAccess};
 use crate::{DesiredState, FailoverContext, PlanConfig, plan};
 
-const CLUSTER_IPS: AddressMode = AddressMode::ClusterIp { keep_vips: true };
 const CLUSTER_IP: &str = "10.96.0.9";
 const VIP: &str = "127.241.0.1";
 
@@ -22,18 +21,22 @@ kind: ServiceExport\nmetadata: {{name: echo, namespace: demo}}"
     )
 }
 
-/// The plan of east. Both clusters export the service; `local` is the endpoint in east.
-fn plan_with(spec: &str, local: &str, mode: AddressMode, access: ServiceAccess) -> DesiredState {
+/// The plan of east. Both clusters export the service; `local` is the endpoint in east. Without
+/// `access`, the agent writes no derived Services.
+fn plan_with(spec: &str, local: &str, access: Option<ServiceAccess>) -> DesiredState {
     let east = echo(spec, local);
     let west = echo(spec, "{addresses: [10.2.0.1], hostname: echo-0}");
     let clusterset = Clusterset::new(&[("east", &east), ("west", &west)]);
-    let services = [("demo/echo".parse().unwrap(), access)].into();
-    let config = PlanConfig {
-        pod_access: PodAccess {
-            mode,
-            services,
+    let pod_access = match access {
+        Some(access) => PodAccess {
+            has_derived_services: true,
+            services: [("demo/echo".parse().unwrap(), access)].into(),
             ..PodAccess::default()
         },
+        None => PodAccess::default(),
+    };
+    let config = PlanConfig {
+        pod_access,
         ..config("east")
     };
 
@@ -58,48 +61,18 @@ fn texts(addresses: &[IpAddr]) -> Vec<String> {
 }
 
 #[test]
-fn name_resolves_to_the_cluster_ip_if_the_mode_or_the_service_needs_it() {
-    let plain = "type: ClusterIP";
-
-    let sticky = "sessionAffinity: ClientIP";
-    for (spec, mode, access, expected) in [
-        (
-            plain,
-            AddressMode::Vip,
-            access(LocalPath::Gateway),
-            Some(VIP),
-        ),
-        (
-            plain,
-            AddressMode::Vip,
-            access(LocalPath::BecomingDirect),
-            Some(CLUSTER_IP),
-        ),
-        (
-            sticky,
-            AddressMode::Vip,
-            access(LocalPath::Gateway),
-            Some(CLUSTER_IP),
-        ),
-        (
-            sticky,
-            AddressMode::Vip,
-            ServiceAccess::default(),
-            Some(VIP),
-        ),
-        (
-            plain,
-            CLUSTER_IPS,
-            access(LocalPath::Gateway),
-            Some(CLUSTER_IP),
-        ),
+fn name_resolves_to_the_cluster_ip_if_the_agent_writes_derived_services() {
+    for (access, expected) in [
+        (None, Some(VIP)),
+        (Some(access(LocalPath::Gateway)), Some(CLUSTER_IP)),
+        (Some(access(LocalPath::BecomingDirect)), Some(CLUSTER_IP)),
         // A client would cache a VIP that leads nowhere.
-        (plain, CLUSTER_IPS, ServiceAccess::default(), None),
+        (Some(ServiceAccess::default()), None),
     ] {
-        let dns = plan_with(spec, "", mode, access.clone()).dns;
+        let dns = plan_with("type: ClusterIP", "", access.clone()).dns;
         let kind = dns.services.values().next().map(|service| &service.kind);
         let expected = expected.map(|address| DnsKind::Vip(vec![address.parse().unwrap()]));
-        assert_eq!(kind, expected.as_ref(), "{spec} {mode:?} {access:?}");
+        assert_eq!(kind, expected.as_ref(), "{access:?}");
     }
 }
 
@@ -113,7 +86,7 @@ fn clients_of_isolated_pods_get_no_address_of_another_family() {
             only_family,
             ..ServiceAccess::default()
         };
-        access.addresses(CLUSTER_IPS, Vec::new(), false)
+        access.addresses()
     };
 
     assert_eq!(
@@ -124,13 +97,7 @@ fn clients_of_isolated_pods_get_no_address_of_another_family() {
 
 #[test]
 fn proxies_know_both_addresses_and_gateways_get_only_the_vip() {
-    let clusterset = plan_with(
-        "type: ClusterIP",
-        "",
-        AddressMode::Vip,
-        access(LocalPath::Gateway),
-    )
-    .clusterset;
+    let clusterset = plan_with("type: ClusterIP", "", Some(access(LocalPath::Gateway))).clusterset;
 
     assert_eq!(
         texts(&clusterset.imports.values().next().unwrap().port.vip),
@@ -172,7 +139,7 @@ fn clients_reach_isolated_pods_directly_and_other_clusters_through_the_gateways(
         ),
         (unready, LocalPath::Direct, vec![], vec!["west"]),
     ] {
-        let plan = plan_with("type: ClusterIP", local, CLUSTER_IPS, access(path));
+        let plan = plan_with("type: ClusterIP", local, Some(access(path)));
         let pods = plan.direct.values().flat_map(|pods| pods.iter());
         let pods = pods.flat_map(|pod| {
             pod.ports
@@ -198,10 +165,11 @@ fn clients_reach_isolated_pods_directly_and_other_clusters_through_the_gateways(
 
 #[test]
 fn headless_import_lists_the_endpoints_of_its_dns_records() {
-    let direct = |mode| plan_with("clusterIP: None", "", mode, ServiceAccess::default()).direct;
-    assert!(direct(AddressMode::Vip).is_empty());
+    let direct = |access| plan_with("clusterIP: None", "", access).direct;
+    assert!(direct(None).is_empty());
 
-    let endpoints = direct(CLUSTER_IPS).values().next().cloned().unwrap();
+    let by_import = direct(Some(ServiceAccess::default()));
+    let endpoints = by_import.values().next().unwrap();
     assert_eq!(
         Vec::from_iter(
             endpoints
@@ -209,26 +177,5 @@ fn headless_import_lists_the_endpoints_of_its_dns_records() {
                 .map(|endpoint| endpoint.hostname.as_deref())
         ),
         [Some("echo-0-west")]
-    );
-}
-
-#[test]
-fn names_resolve_to_vips_beside_an_earlier_release() {
-    let id = "demo/echo".parse().unwrap();
-    let vips = vec!["247.240.0.1".parse().unwrap()];
-    let services = [(id, access(LocalPath::Direct))].into();
-
-    let earlier = PodAccess {
-        mode: AddressMode::ClusterIp { keep_vips: false },
-        services,
-        ..PodAccess::default()
-    }
-    .for_earlier_release();
-
-    let echo = earlier.services.values().next().unwrap();
-    assert_eq!(echo.addresses(earlier.mode, vips.clone(), true), vips);
-    assert_eq!(
-        (echo.local_path, echo.cluster_ips.len()),
-        (LocalPath::Gateway, 1)
     );
 }

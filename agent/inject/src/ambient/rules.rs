@@ -3,15 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
 
+use super::denials::Denials;
 use crate::capture::{except, inbound_exceptions, outbound_exceptions};
 use crate::client_address::{DROP_UNTRANSLATED, swap_chains};
 use crate::options::PodOptions;
 
-/// `SO_MARK` of the node proxy's connections to the application from the pod's own address. They
-/// use loopback, and need none.
-pub const TO_APPLICATION: u32 = 0;
-
-/// `SO_MARK` of its connections whose [addresses are swapped](crate::client_address).
+/// `SO_MARK` of the node proxy's connections to the application, whose
+/// [addresses are swapped](crate::client_address).
 pub const SWAPPED: u32 = 0x15a2;
 
 /// `SO_MARK` of its other connections.
@@ -24,9 +22,8 @@ pub const MARKER: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(127, 0, 0, 6), 
 /// The table that redirects connections.
 pub const TABLE: &str = "isthmus-ambient";
 
-/// The table that swaps addresses. It stays when the pod leaves the mesh, or when the proxy of a
-/// release before 0.4 takes over: without it, a connection for the application would reach the
-/// client.
+/// The table that swaps addresses. It stays when the pod leaves the mesh: without it, a connection
+/// for the application would reach the client.
 const SWAP_TABLE: &str = "isthmus-ambient-swap";
 
 /// Connections from before the rules are new to connection tracking too, and must not be
@@ -96,12 +93,14 @@ pub struct Redirection<'a> {
     /// The ports that the kubelet reaches without the proxy. Otherwise, a TCP probe would always
     /// pass.
     pub probe_ports: &'a BTreeSet<u16>,
+    pub denials: &'a Denials,
 }
 
 /// Redirects the connections of a pod. The filters drop a SYN that has avoided the translation of
 /// its address, and packets outside of the window, which would cause a reset.
 pub fn redirect(redirection: &Redirection<'_>) -> String {
-    let table = pod_table(&(chains(redirection) + &refusals(redirection)));
+    let denials = redirection.denials.chains(redirection.options);
+    let table = pod_table(&(chains(redirection) + &refusals(redirection) + &denials));
     format!(
         "{table}{}table inet {SWAP_TABLE} {{\n{}}}\n",
         remove_table(SWAP_TABLE),
@@ -114,7 +113,7 @@ pub fn remove() -> String {
     remove_table(TABLE) + &remove_table(SWAP_TABLE)
 }
 
-fn remove_table(name: &str) -> String {
+pub(super) fn remove_table(name: &str) -> String {
     format!("add table inet {name}\ndelete table inet {name}\n")
 }
 
@@ -251,9 +250,7 @@ pub fn release() -> String {
 /// The rules of the node: the connections of its root processes to these addresses get the secret
 /// of the pod.
 ///
-/// The chain precedes kube-proxy, so it does not match connections to Services. The table of
-/// release 0.2, which sets TTLs, has another name. So the probes of each pod pass while an
-/// upgrade or a rollback replaces the rules of one pod after the other.
+/// The chain precedes kube-proxy, so it does not match connections to Services.
 pub fn mark_probes(pods: &BTreeMap<IpAddr, ProbeSecret>) -> String {
     let remove = remove_table("isthmus-probes");
     if pods.is_empty() {

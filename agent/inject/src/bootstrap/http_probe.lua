@@ -1,5 +1,5 @@
 -- Runs one HTTP probe as a kubelet does, and answers with its status only.
--- luacheck: read globals SCHEME PORT PATH, globals envoy_on_request
+-- luacheck: read globals SCHEME PORT PATH HEADER SECRET, globals envoy_on_request
 
 -- The path and query that `reference` means in a response for `base` (RFC 3986, section 5.2).
 ---@param base string
@@ -21,12 +21,13 @@ local function resolve(base, reference)
 end
 
 function envoy_on_request(request)
+  if request:headers():get(HEADER) ~= SECRET then return request:respond({ [':status'] = '403' }) end
   local listener = request:streamInfo():downstreamLocalAddress()
   local pod = listener:match('(.*):')
   local headers = {}
   for name, value in pairs(request:headers()) do headers[name] = value end
   headers[':method'], headers['content-length'], headers['transfer-encoding'] = 'GET', nil, nil
-  headers['x-forwarded-proto'], headers['x-request-id'] = nil, nil
+  headers['x-forwarded-proto'], headers['x-request-id'], headers[HEADER] = nil, nil, nil
   if headers[':authority'] == listener then headers[':authority'] = pod .. ':' .. PORT end
   local scheme, port, path = SCHEME, PORT, resolve('/', PATH)
   for _ = 1, 10 do

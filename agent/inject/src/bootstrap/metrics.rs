@@ -19,30 +19,12 @@ const FILTER: &str = r"^(istio|server|tracing|access_logs)\.|\.upstream_rq_(tota
 const LABELS: &str = "telemetry_labels";
 
 pub(super) fn listener(targets: &[ScrapeTarget]) -> Value {
-    let lua_type = "type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua";
-    let labels = json!({ "name": LABELS, "config_discovery": {
-        "config_source": { "ads": {}, "resource_api_version": "V3" },
-        "type_urls": [lua_type],
-        // An agent of a release before 0.2 has no script.
-        "default_config": { "@type": lua_type },
-        "apply_default_config_without_warming": true,
-    } });
-
-    let merge = if targets.is_empty() {
-        None
-    } else {
-        let targets: String = targets
-            .iter()
-            .map(|ScrapeTarget { port, path }| format!("{{{port},{}}},", lua::quote(path)))
-            .collect();
-
-        let constants = format!("local PATH, TARGETS = '{}', {{{targets}}}", scrape::PATH);
-        Some(filter(
-            "envoy.filters.http.lua",
-            "lua.v3.Lua",
-            lua::config(&constants, include_str!("merge_metrics.lua")),
-        ))
-    };
+    let mut filters = Vec::new();
+    if !targets.is_empty() {
+        filters.push(discovered(scrape::ACCESS_FILTER, "rbac.v3.RBAC"));
+        filters.push(merge_filter(targets));
+    }
+    filters.push(discovered(LABELS, "lua.v3.Lua"));
 
     let route = |path: &str, target: String| json!({ "match": { "path": path }, "route": { "cluster": ADMIN, "timeout": "0s", "prefix_rewrite": target } });
     let encode = |c: char| {
@@ -62,14 +44,32 @@ pub(super) fn listener(targets: &[ScrapeTarget]) -> Value {
         "routes": [route(ALL_STATS, ALL_STATS.to_owned()), route(scrape::PATH, format!("{ALL_STATS}?filter={selected}&"))],
     }] });
 
-    let mut manager = manager(
-        ADMIN,
-        ALL_STATS,
-        merge.into_iter().chain([labels]).collect(),
-    );
-
+    let mut manager = manager(ADMIN, ALL_STATS, filters);
     as_object(&mut manager).insert("route_config".to_owned(), routes);
     with_buffer_limit(http_listener("metrics", METRICS_PORT, &manager))
+}
+
+/// A filter whose configuration the agent sends. The listener also serves the metrics of Envoy while
+/// the agent is unreachable.
+fn discovered(name: &str, message: &str) -> Value {
+    let type_url = format!("type.googleapis.com/envoy.extensions.filters.http.{message}");
+    json!({ "name": name, "config_discovery": {
+        "config_source": { "ads": {}, "resource_api_version": "V3" },
+        "type_urls": [type_url],
+        "default_config": { "@type": type_url },
+        "apply_default_config_without_warming": true,
+    } })
+}
+
+fn merge_filter(targets: &[ScrapeTarget]) -> Value {
+    let targets: String = targets
+        .iter()
+        .map(|ScrapeTarget { port, path }| format!("{{{port},{}}},", lua::quote(path)))
+        .collect();
+
+    let constants = format!("local PATH, TARGETS = '{}', {{{targets}}}", scrape::PATH);
+    let script = lua::config(&constants, include_str!("merge_metrics.lua"));
+    filter("envoy.filters.http.lua", "lua.v3.Lua", script)
 }
 
 /// Makes Envoy read, rewrite and send a page in small pieces. It would keep the memory of larger

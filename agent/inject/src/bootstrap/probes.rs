@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::application::with_protocol;
 use super::{filter, http_listener, lua, manager, static_cluster, with};
-use crate::probes::{Check, FIRST_PORT, Probe};
+use crate::probes::{Check, FIRST_PORT, Probe, SECRET_HEADER};
 
 /// Runs an HTTP probe, with the clusters below.
 const SCRIPT: &str = include_str!("http_probe.lua");
@@ -24,13 +24,13 @@ fn name(port: u16) -> String {
     format!("probe_{port}")
 }
 
-pub(super) fn listeners(probes: &[Probe]) -> impl Iterator<Item = Value> {
-    probes.iter().zip(FIRST_PORT..).map(|(probe, port)| {
+pub(super) fn listeners(probes: &[Probe], secret: &str) -> impl Iterator<Item = Value> {
+    probes.iter().zip(FIRST_PORT..).map(move |(probe, port)| {
         let name = name(port);
         let handler = match &probe.check {
             Check::Http { path, tls } => {
                 let scheme = if *tls { "https" } else { "http" };
-                http_handler(&name, scheme, probe.target, path)
+                http_handler(&name, scheme, probe.target, path, secret)
             }
             Check::Grpc => grpc_handler(&name),
             Check::Tcp { .. } => tcp_handler(&name),
@@ -41,9 +41,11 @@ pub(super) fn listeners(probes: &[Probe]) -> impl Iterator<Item = Value> {
 }
 
 /// The script has the target of the probe as constants, so a client cannot choose another one.
-fn http_handler(name: &str, scheme: &str, port: u16, path: &str) -> Value {
+fn http_handler(name: &str, scheme: &str, port: u16, path: &str, secret: &str) -> Value {
     let path = lua::quote(path);
-    let constants = format!("local SCHEME, PORT, PATH = '{scheme}', {port}, {path}");
+    let constants = format!(
+        "local SCHEME, PORT, PATH, HEADER, SECRET = '{scheme}', {port}, {path}, '{SECRET_HEADER}', '{secret}'"
+    );
     let script = lua::config(&constants, SCRIPT);
     let script = filter("envoy.filters.http.lua", "lua.v3.Lua", script);
 

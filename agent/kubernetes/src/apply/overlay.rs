@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use agent_mcs::content::DerivedContent;
 use agent_mcs::observed::{ObservedImport, ObservedImportStatus, ObservedObject};
 use agent_mcs::{Action, Object, ObservedObjects};
 
@@ -128,31 +127,9 @@ pub(super) fn apply(
             owner,
             content,
         } => {
-            let old = observed
-                .derived
-                .remove(name)
-                .filter(|old| old.uid == written.uid);
-            let old = old.and_then(|old| Arc::unwrap_or_clone(old).content);
-            let vips = old
-                .filter(|old| old.kind == content.kind)
-                .map(|old| old.vips)
-                .unwrap_or_default();
-
-            let content = DerivedContent {
-                vips,
-                ..content.clone()
-            };
             let owner = owner.as_ref().map(|owner| owner.uid.as_str());
-            let service = written_object(written, applied, owner, content);
+            let service = written_object(written, applied, owner, content.clone());
             observed.derived.insert(name.clone(), service);
-        }
-        Action::ApplyDerivedStatus { name, content } => {
-            let Some(service) = existing(observed.derived.get_mut(name), written) else {
-                return;
-            };
-            if let Some(current) = &mut service.content {
-                current.vips.clone_from(&content.vips);
-            }
         }
         Action::ApplySlice {
             name,

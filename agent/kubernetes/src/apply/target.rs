@@ -82,9 +82,7 @@ impl WriteTarget {
             | Action::CreateExport { .. }
             | Action::CreateNamespace(_)
             | Action::ApplyProperty { .. } => Part::object,
-            Action::ApplyImportStatus { .. }
-            | Action::ApplyDerivedStatus { .. }
-            | Action::ApplyExportStatus { .. } => Part::status,
+            Action::ApplyImportStatus { .. } | Action::ApplyExportStatus { .. } => Part::status,
             Action::Delete { .. } => Part::deletion,
         };
 
@@ -159,7 +157,7 @@ impl Priority {
             Action::ApplyImport { .. } if exists => Self::Import,
             Action::ApplyImport { .. } | Action::CreateNamespace(_) => Self::NewImport,
             Action::ApplyImportStatus { .. } | Action::ApplyExportStatus { .. } => Self::Status,
-            Action::ApplyDerived { .. } | Action::ApplyDerivedStatus { .. } => traffic,
+            Action::ApplyDerived { .. } => traffic,
             Action::ApplySlice { content, .. } => match content.role {
                 SliceRole::Failover { .. } if !content.endpoints.is_empty() => Self::Failover,
                 SliceRole::Derived { .. }

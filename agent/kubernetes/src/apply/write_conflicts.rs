@@ -13,10 +13,6 @@ use super::target::WriteTarget;
 
 /// The period in which writes are counted, and the pause between writes during a conflict.
 pub(super) const WINDOW: Duration = Duration::from_secs(60);
-/// The pause between writes of the VIPs of a derived Service during a conflict. Some load balancer
-/// controllers empty the status of every Service of type LoadBalancer, and clients cannot connect
-/// until the VIPs are back.
-const VIP_PAUSE: Duration = Duration::from_millis(200);
 /// How often the same content may be restored within [`WINDOW`].
 pub(super) const MAX_RESTORES: usize = 5;
 
@@ -76,14 +72,8 @@ impl WriteConflicts {
             .filter(|history| history.in_conflict)?;
         let last = *history.writes.back()?;
 
-        let pause = if matches!(action, Action::ApplyDerivedStatus { .. }) {
-            VIP_PAUSE
-        } else {
-            WINDOW
-        };
-
         if history.content_hash == hash(action) {
-            Some(last + pause)
+            Some(last + WINDOW)
         } else {
             None
         }
@@ -136,8 +126,6 @@ fn hash(action: &Action) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use agent_mcs::content::{DerivedContent, DerivedKind};
-
     use super::*;
 
     fn property(value: &str) -> Action {
@@ -173,34 +161,6 @@ mod tests {
             conflicts.blocks(&target, &action, Instant::now()),
             "one write a minute"
         );
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn vips_are_restored_at_once() {
-        let import: federation_model::ServiceId = "demo/echo".parse().unwrap();
-        let name = agent_mcs::names::derived_name(&import);
-        let session_affinity = federation_model::export::SessionAffinity::None;
-
-        let content = DerivedContent {
-            import,
-            kind: DerivedKind::LoadBalancer,
-            is_direct: false,
-            ports: vec![],
-            session_affinity,
-            prefers_zone: false,
-            selector: false,
-            vips: vec![],
-        };
-
-        let mut conflicts = WriteConflicts::default();
-        let action = Action::ApplyDerivedStatus { name, content };
-        let target = WriteTarget::of(&action);
-
-        for _ in 0..50 {
-            conflicts.record(&target, &action, Instant::now());
-            tokio::time::advance(VIP_PAUSE).await;
-            assert!(!conflicts.blocks(&target, &action, Instant::now()));
-        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -13,38 +13,19 @@ use k8s_openapi::api::authorization::v1::{
 use k8s_openapi::api::certificates::v1::CertificateSigningRequestSpec;
 use kube::api::PostParams;
 use kube::{Api, Client};
-use serde::Deserialize;
 
 use crate::connect::ApiServerError;
 
 /// Maximum number of concurrent access reviews.
 const MAX_CONCURRENT: usize = 8;
-
-/// The API group of the resource `roles`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
-pub enum RoleGroup {
-    /// The group of the CRDs, as in release 0.4. A wildcard for the CRDs also grants each role.
-    #[default]
-    #[serde(rename = "isthmus.dev")]
-    Shared,
-    #[serde(rename = "login.isthmus.dev")]
-    Separate,
-}
-
-impl RoleGroup {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Shared => "isthmus.dev",
-            Self::Separate => "login.isthmus.dev",
-        }
-    }
-}
+/// The API group of the resource `roles`. It is not the group of the CRDs, because a wildcard for
+/// the CRDs would then grant each role.
+pub const ROLE_GROUP: &str = "login.isthmus.dev";
 
 /// The user who has created `request`, with the highest role up to `wanted`. The API server sets
 /// the user's name and groups in a request, and they cannot change.
 pub(super) async fn authorize(
     client: &Client,
-    group: RoleGroup,
     request: &CertificateSigningRequestSpec,
     wanted: UserRole,
     clusters: Vec<ClusterId>,
@@ -57,19 +38,14 @@ pub(super) async fn authorize(
     };
 
     for role in [UserRole::Admin, UserRole::Operator] {
-        if may_use(client, group, request, role.to_string()).await? {
+        if may_use(client, request, role.to_string()).await? {
             return Ok(Some(user(role)));
         }
     }
 
     let reviews = stream::iter(clusters).map(|cluster| async move {
-        let is_allowed = may_use(
-            client,
-            group,
-            request,
-            format!("{}:{cluster}", UserRole::Operator),
-        )
-        .await?;
+        let is_allowed =
+            may_use(client, request, format!("{}:{cluster}", UserRole::Operator)).await?;
         Ok::<_, ApiServerError>(is_allowed.then_some(cluster))
     });
     let reviewed: Vec<Option<ClusterId>> = reviews.buffered(MAX_CONCURRENT).try_collect().await?;
@@ -81,7 +57,7 @@ pub(super) async fn authorize(
             ..user(UserRole::Operator)
         }));
     }
-    if !allowed.is_empty() || may_use(client, group, request, UserRole::Viewer.to_string()).await? {
+    if !allowed.is_empty() || may_use(client, request, UserRole::Viewer.to_string()).await? {
         return Ok(Some(user(UserRole::Viewer)));
     }
     Ok(None)
@@ -89,7 +65,6 @@ pub(super) async fn authorize(
 
 async fn may_use(
     client: &Client,
-    group: RoleGroup,
     request: &CertificateSigningRequestSpec,
     name: String,
 ) -> Result<bool, ApiServerError> {
@@ -100,7 +75,7 @@ async fn may_use(
             groups: request.groups.clone(),
             extra: request.extra.clone(),
             resource_attributes: Some(ResourceAttributes {
-                group: Some(group.name().to_owned()),
+                group: Some(ROLE_GROUP.to_owned()),
                 resource: Some("roles".to_owned()),
                 verb: Some("use".to_owned()),
                 name: Some(name),

@@ -57,7 +57,6 @@ pub const RULES: &[Rule] = &[
         WRITE,
         "reads exported Services; writes the derived Services of imports",
     ),
-    rule(Cluster, "", "services/status", &["patch"], "sets the VIPs of derived Services"),
     rule(
         Cluster,
         "discovery.k8s.io",

@@ -4,8 +4,7 @@
 //! second line, which is [`LocalObjects`] as JSON. The file contains no Secrets.
 
 use std::borrow::Cow;
-use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -14,8 +13,7 @@ use agent_objects::source_state::SourceState;
 use agent_translate::RootNamespaces;
 use agent_translate::cluster::{EndpointFilter, MeshObjects};
 use federation_kit::drain::DrainWatcher;
-use federation_kit::exit::chain;
-use federation_kit::files::{self, FileError};
+use federation_kit::state_file::{Format, FormatError, StateFile, json_version};
 use federation_model::SharedMap;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -30,7 +28,7 @@ const MAX_BYTES: u64 = 512 * 1024 * 1024;
 /// Least time between two writes.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// A snapshot of an earlier run.
+/// The content of the file.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Snapshot {
     pub(super) objects: LocalObjects,
@@ -67,19 +65,6 @@ impl EndpointOwners {
     }
 }
 
-/// Why a file cannot be used.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum SnapshotError {
-    #[error(transparent)]
-    File(#[from] FileError),
-    #[error("the file is damaged, or is not a snapshot of Kubernetes objects")]
-    Damaged,
-    #[error("this agent does not support version {0} of the snapshot")]
-    Version(u32),
-    #[error("the snapshot has an unknown schema")]
-    Contents(#[source] serde_json::Error),
-}
-
 #[derive(Debug, Serialize, Deserialize)]
 struct Head {
     what: String,
@@ -88,48 +73,34 @@ struct Head {
     sha256: String,
 }
 
-/// Reads a snapshot; `None` if there is no file.
-///
-/// # Errors
-/// When the file cannot be read, or is damaged.
-pub(super) fn read(path: &Path) -> Result<Option<Snapshot>, SnapshotError> {
-    let bytes = match files::read_bounded(path, MAX_BYTES) {
-        Ok(bytes) => bytes,
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(error.into()),
+pub(super) fn file(path: PathBuf) -> StateFile<Snapshot> {
+    let format = Format {
+        version: VERSION,
+        read_version: |bytes| json_version(bytes.split(|byte| *byte == b'\n').next()?),
+        encode,
+        decode,
     };
-
-    let mut parts = bytes.splitn(2, |byte| *byte == b'\n');
-    let (Some(head), Some(body)) = (parts.next(), parts.next()) else {
-        return Err(SnapshotError::Damaged);
-    };
-
-    let head: Head = serde_json::from_slice(head).map_err(|_| SnapshotError::Damaged)?;
-    if head.what != WHAT {
-        return Err(SnapshotError::Damaged);
-    }
-
-    if head.version != VERSION {
-        return Err(SnapshotError::Version(head.version));
-    }
-    if head.sha256 != digest(body) {
-        return Err(SnapshotError::Damaged);
-    }
-
-    let objects = serde_json::from_slice(body).map_err(SnapshotError::Contents)?;
-    let written = UNIX_EPOCH + Duration::from_millis(head.written_unix_millis);
-    Ok(Some(Snapshot {
-        objects,
-        age_at_start: written.elapsed().unwrap_or_default(),
-    }))
+    StateFile::new(path, MAX_BYTES, format)
 }
 
-/// Writes a snapshot atomically.
-///
-/// # Errors
-/// When the file cannot be written.
-pub(super) fn write(path: &Path, objects: &LocalObjects) -> Result<(), FileError> {
-    let body = serde_json::to_vec(objects).unwrap_or_default();
+fn decode(bytes: &[u8]) -> Result<Snapshot, FormatError> {
+    let mut lines = bytes.splitn(2, |byte| *byte == b'\n');
+    let head: Head = serde_json::from_slice(lines.next().unwrap_or_default())?;
+    let body = lines.next().unwrap_or_default();
+    if head.what != WHAT || head.sha256 != digest(body) {
+        return Err("its type or its checksum does not match".into());
+    }
+
+    let objects = serde_json::from_slice(body)?;
+    let written = UNIX_EPOCH + Duration::from_millis(head.written_unix_millis);
+    Ok(Snapshot {
+        objects,
+        age_at_start: written.elapsed().unwrap_or_default(),
+    })
+}
+
+fn encode(snapshot: &Snapshot) -> Result<Vec<u8>, FormatError> {
+    let body = serde_json::to_vec(&snapshot.objects)?;
     let now = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();
@@ -141,57 +112,27 @@ pub(super) fn write(path: &Path, objects: &LocalObjects) -> Result<(), FileError
         sha256: digest(&body),
     };
 
-    let mut bytes = serde_json::to_vec(&head).unwrap_or_default();
+    let mut bytes = serde_json::to_vec(&head)?;
     bytes.push(b'\n');
     bytes.extend_from_slice(&body);
-    files::write_atomic(path, &bytes, 0o600)
+    Ok(bytes)
 }
 
 /// Writes every new state, at most one a second, and the last one at the drain.
 pub(super) async fn keep(
     path: PathBuf,
-    mut live: watch::Receiver<Option<Arc<SourceState>>>,
+    live: watch::Receiver<Option<Arc<SourceState>>>,
     mut owners: EndpointOwners,
     drain: DrainWatcher,
 ) {
-    let mut written: Option<Arc<SourceState>> = None;
-    loop {
-        let draining = tokio::select! {
-            changed = live.changed() => changed.is_err(),
-            () = drain.wait() => true,
-        };
-
-        let state = live.borrow_and_update().clone();
-        if let Some(state) = state
-            && written
-                .as_ref()
-                .is_none_or(|last| !Arc::ptr_eq(last, &state))
-        {
-            written = Some(Arc::clone(&state));
-
-            let path = path.clone();
-            let writing = tokio::task::spawn_blocking(move || {
-                if let Err(error) = write(&path, &owners.filter(&state.objects)) {
-                    tracing::error!(error = %chain(&error), "cannot write the snapshot of objects");
-                }
-                owners
-            });
-            match writing.await {
-                Ok(returned) => owners = returned,
-                Err(failed) if failed.is_panic() => std::panic::resume_unwind(failed.into_panic()),
-                Err(_) => return,
-            }
-        }
-
-        if draining {
-            return;
-        }
-
-        tokio::select! {
-            () = tokio::time::sleep(PAUSE) => {}
-            () = drain.wait() => {}
-        }
-    }
+    let content = move |state: Option<Arc<SourceState>>| {
+        let state = state?;
+        Some(Snapshot {
+            objects: owners.filter(&state.objects).into_owned(),
+            age_at_start: Duration::ZERO,
+        })
+    };
+    file(path).save_changes(live, content, PAUSE, drain).await;
 }
 
 fn digest(bytes: &[u8]) -> String {

@@ -149,11 +149,58 @@ fn json_objects_need_no_separator() {
 
 #[test]
 fn scalars_have_the_types_of_kubernetes() {
-    let documents =
-        documents(b"{a: 1, b: '1', c: yes, d: true, e: 1.5, f: ~, g: 0x10, h: 1e3}").unwrap();
-    let expected = serde_json::json!(
-        {"a": 1, "b": "1", "c": "yes", "d": true, "e": 1.5, "f": null, "g": 16, "h": 1000.0});
-    assert_eq!(documents[0].to_json(), expected);
+    let text = "{a: 1, b: '1', c: yes, d: 'no', e: 1.5, f: ~, g: 0x10, h: 1e3, i: 0400, on: 0}";
+    let expected = serde_json::json!({
+        "a": 1, "b": "1", "c": true, "d": "no", "e": 1.5, "f": null, "g": 16, "h": 1000.0,
+        "i": 256, "true": 0,
+    });
+    assert_eq!(documents(text.as_bytes()).unwrap()[0].to_json(), expected);
+}
+
+#[test]
+fn numbers_as_keys_have_the_text_of_kubectl() {
+    let keys = &documents(b"{08: a, 1e3: b, 1.50: c}").unwrap()[0];
+    assert_eq!(keys.keys(), ["8", "1000", "1.5"]);
+}
+
+#[test]
+fn aliases_of_a_long_text_are_rejected() {
+    let aliases = ["*a"; 130].join(",");
+    let text = format!("a: &a {}\nb: [{aliases}]\n", "x".repeat(1 << 20));
+    assert!(error(&text).contains("anchors that multiply"));
+}
+
+#[test]
+fn each_of_many_documents_can_have_anchors() {
+    let text = "---\na: &labels {app: web}\nb: *labels\nc: {<<: *labels}\n".repeat(2_000);
+    assert_eq!(documents(text.as_bytes()).unwrap().len(), 2_000);
+}
+
+#[test]
+fn rewrite_changes_only_the_documents_with_new_values() {
+    let cases = [
+        (
+            "# x\r\na: 0400 # y\r\n---\r\nb: 1\r\n--- # z\r\n---\nc: |\n  ---\n",
+            "# x\r\na: 0400 # y\r\n---\nb: 2\n--- # z\r\n---\nc: |\n  ---\n",
+        ),
+        (
+            "a: 1\rc: 1\rd: 1\re: 1\n---\nb: 1\n---\nf: 01",
+            "a: 1\rc: 1\rd: 1\re: 1\n---\nb: 2\n---\nf: 01",
+        ),
+        ("{\"a\": 1}\n{\"b\": 1}", "a: 1\n---\nb: 2\n"),
+    ];
+
+    for (text, expected) in cases {
+        let mut changed = Vec::new();
+        for read in documents(text.as_bytes()).unwrap() {
+            let mut value = read.to_json();
+            if let Some(field) = value.get_mut("b") {
+                *field = 2.into();
+            }
+            changed.push((read, value));
+        }
+        assert_eq!(rewrite(text.as_bytes(), &changed).unwrap(), expected);
+    }
 }
 
 #[test]

@@ -204,9 +204,26 @@ impl<'de> Visitor<'de> for TreeVisitor {
 
     fn visit_map<A: MapAccess<'de>>(self, mut access: A) -> Result<Tree, A::Error> {
         let mut entries = Vec::new();
-        while let Some(entry) = access.next_entry()? {
-            entries.push(entry);
+        while let Some((key, value)) = access.next_entry()? {
+            // kubectl reads a key like a value, so the key `on` is "true".
+            let key = match key {
+                Tree::Text(text) => text,
+                Tree::Bool(flag) => flag.to_string(),
+                Tree::Number(number) => number_as_key(&number),
+                Tree::Null | Tree::List(_) | Tree::Map(_) => {
+                    return Err(A::Error::custom("a key must be a string"));
+                }
+            };
+            entries.push((key, value));
         }
         Ok(Tree::Map(entries))
+    }
+}
+
+/// kubectl writes no fraction for a whole number, so the key `1e3` is "1000".
+fn number_as_key(number: &Number) -> String {
+    match number.as_f64() {
+        Some(float) if number.is_f64() => float.to_string(),
+        _ => number.to_string(),
     }
 }

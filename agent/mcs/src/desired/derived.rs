@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use agent_imports::pod_access::{AddressMode, Withheld, prefers_zone};
+use agent_imports::pod_access::prefers_zone;
 use federation_model::export::{Protocol, SessionAffinity};
 use federation_model::{ExportKind, Import, ServiceId, ServicePort};
 
@@ -14,14 +14,13 @@ use crate::observed::{ObjectName, ObservedObjects};
 use crate::{metadata, names};
 
 /// The derived Service of an import. It does not depend on which clusters are alive. `None` if the
-/// import has no VIP or only SCTP ports, and for a headless import in a cluster that uses VIPs.
+/// import has no VIP or only SCTP ports.
 pub(super) fn derived(
     service: &ImportedService<'_>,
     input: &Input,
     observed: &ObservedObjects,
 ) -> Option<(ObjectName, DerivedContent)> {
-    let mode = input.plan.pod_access.mode;
-    let name = choose_name(service.id, mode, observed);
+    let name = choose_name(service.id, observed);
 
     let headless = DerivedContent {
         import: service.id.clone(),
@@ -31,15 +30,10 @@ pub(super) fn derived(
         session_affinity: SessionAffinity::None,
         prefers_zone: false,
         selector: false,
-        vips: Vec::new(),
     };
 
     if service.import.kind == ExportKind::Headless {
-        return if mode == AddressMode::Vip {
-            None
-        } else {
-            Some((name, headless))
-        };
+        return Some((name, headless));
     }
 
     let existing = observed
@@ -48,27 +42,11 @@ pub(super) fn derived(
         .and_then(|existing| existing.content.as_ref());
 
     let ports = derived_ports(service.import, existing);
-    let vips = vips(service, input);
-    if ports.is_empty() || vips.is_empty() {
+    if ports.is_empty() || vips(service, input).is_empty() {
         return None;
     }
 
-    let had_vips = existing.is_some_and(|existing| existing.kind == DerivedKind::LoadBalancer);
-    let access = input.access(service.id);
-
-    let has_vips = match mode {
-        _ if access.withheld == Some(Withheld::Vips) => false,
-        AddressMode::ClusterIp { keep_vips } => keep_vips && had_vips,
-        AddressMode::Vip => true,
-    };
-
-    let (kind, vips) = if has_vips {
-        (DerivedKind::LoadBalancer, vips)
-    } else {
-        (DerivedKind::ClusterIp, Vec::new())
-    };
-
-    let is_direct = access.local_path.is_direct();
+    let is_direct = input.access(service.id).local_path.is_direct();
     let session_affinity = service.import.session_affinity;
     let prefers_zone = input.plan.pod_access.gateway_zones.is_some()
         && prefers_zone(service.import.traffic_distribution.as_deref());
@@ -76,30 +54,25 @@ pub(super) fn derived(
     Some((
         name,
         DerivedContent {
-            kind,
+            kind: DerivedKind::ClusterIp,
             ports,
             is_direct,
             session_affinity,
             prefers_zone,
-            vips,
             ..headless
         },
     ))
 }
 
 /// An existing Service keeps its name, because a new one would have another cluster IP.
-fn choose_name(import: &ServiceId, mode: AddressMode, observed: &ObservedObjects) -> ObjectName {
+fn choose_name(import: &ServiceId, observed: &ObservedObjects) -> ObjectName {
     let hashed = names::derived_name(import);
     let is_managed =
         |name: &ObjectName| observed.derived.get(name).map(|existing| existing.managed);
     let has_hashed = is_managed(&hashed) == Some(true);
 
     match names::readable_name(import) {
-        Some(readable)
-            if !has_hashed && is_managed(&readable).unwrap_or(mode != AddressMode::Vip) =>
-        {
-            readable
-        }
+        Some(readable) if !has_hashed && is_managed(&readable).unwrap_or(true) => readable,
         _ => hashed,
     }
 }

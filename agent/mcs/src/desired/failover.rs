@@ -3,7 +3,7 @@
 //! They list the local gateways only while no local pod is ready and another cluster can take the
 //! traffic. Otherwise they are empty, and kube-proxy uses terminating pods or rejects connections.
 
-use agent_imports::pod_access::{FailoverClients, RemotePorts};
+use agent_imports::pod_access::RemotePorts;
 use agent_objects::service_labels::Obstacle;
 use federation_model::ServiceId;
 
@@ -43,7 +43,7 @@ pub(super) fn add(
         Ok(service) if service.has_selector && remote.is_manual => {
             FailoverState::Unsupported(Obstacle::ManualFailover)
         }
-        Ok(_) if input.access(id).failover == FailoverClients::None => {
+        Ok(_) if input.access(id).has_unevaluated_policy => {
             FailoverState::Unsupported(Obstacle::UnevaluatedPolicy)
         }
         Ok(service) => {

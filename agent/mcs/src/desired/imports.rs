@@ -73,7 +73,6 @@ pub(super) fn import(
 
 /// The addresses that DNS returns for the import.
 fn addresses(service: &ImportedService<'_>, input: &Input) -> Vec<IpAddr> {
-    let vips = vips(service, input);
     let import = service.import;
 
     // Without a forwarded port, there is no derived Service.
@@ -82,19 +81,10 @@ fn addresses(service: &ImportedService<'_>, input: &Input) -> Vec<IpAddr> {
         .iter()
         .all(|merged| merged.port.protocol == Protocol::Sctp)
     {
-        return vips;
+        return vips(service, input);
     }
 
-    let mode = input.plan.pod_access.mode;
-    let has_affinity = import.session_affinity.is_client_ip();
-    let access = input.access(service.id);
-
-    // Readers of a ServiceImport expect its first addresses to stay.
-    if access.cluster_ips.is_empty() && access.needs_client_address(has_affinity) {
-        return Vec::new();
-    }
-
-    in_families(&access.addresses(mode, vips, has_affinity), input)
+    in_families(&input.access(service.id).addresses(), input)
 }
 
 pub(super) fn vips(service: &ImportedService<'_>, input: &Input) -> Vec<IpAddr> {

@@ -126,7 +126,8 @@ fn unchecked_and_deleted_exports_have_no_desired_conditions() {
     }
 }
 
-/// The result lists IP families, number of VIPs, reason of `Ready`, derived Services and slices.
+/// The result lists IP families, number of addresses, reason of `Ready`, derived Services and
+/// slices.
 #[test]
 fn import_objects_depend_on_ports_and_families() {
     let cases = [
@@ -162,29 +163,29 @@ fn import_objects_depend_on_ports_and_families() {
         (
             "",
             "headless: true, families: [IPv6]",
-            " | 0 | IPFamilyNotSupported | 0 | 0",
+            " | 0 | IPFamilyNotSupported | 1 | 0",
         ),
         (
             "families: [IPv6, IPv4]\n",
             "headless: true, families: [IPv4, IPv6]",
-            "IPv6 IPv4 | 0 | Ready | 0 | 0",
+            "IPv6 IPv4 | 0 | Ready | 1 | 0",
         ),
         // If a headless exporter names no families, those of its endpoints are used.
         (
             "families: [IPv6, IPv4]\n",
             "headless: true, endpoints: [{address: 10.0.0.1}]",
-            "IPv4 | 0 | Ready | 0 | 1",
+            "IPv4 | 0 | Ready | 1 | 1",
         ),
-        ("", "headless: true", "IPv4 | 0 | Ready | 0 | 0"),
+        ("", "headless: true", "IPv4 | 0 | Ready | 1 | 0"),
         (
             "",
             "headless: true, endpoints: [{address: 10.0.0.1}], ports: []",
-            "IPv4 | 0 | Ready | 0 | 1",
+            "IPv4 | 0 | Ready | 1 | 1",
         ),
         (
             "",
             "headless: true, endpoints: [{address: 127.0.0.1}, {address: 169.254.0.1}]",
-            "IPv4 | 0 | Ready | 0 | 0",
+            "IPv4 | 0 | Ready | 1 | 0",
         ),
     ];
 
@@ -200,12 +201,12 @@ fn import_objects_depend_on_ports_and_families() {
             .map(|family| family.as_str())
             .collect();
 
-        let vips = content.ips.len();
+        let addresses = content.ips.len();
         let ready = &status.ready.reason;
         let derived = desired.derived.len();
         let slices = desired.slices.len();
         let found = format!(
-            "{} | {vips} | {ready} | {derived} | {slices}",
+            "{} | {addresses} | {ready} | {derived} | {slices}",
             families.join(" ")
         );
 

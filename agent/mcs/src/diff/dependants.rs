@@ -196,26 +196,6 @@ fn derived_actions(
             ..current.clone()
         }));
     }
-
-    // Only an existing Service of type LoadBalancer can have VIPs in its status.
-    let Some(existing) = existing.filter(|service| service.managed && !service.deleting) else {
-        return;
-    };
-
-    let balancer = existing
-        .content
-        .as_ref()
-        .filter(|current| current.kind == DerivedKind::LoadBalancer);
-
-    let vips = balancer.map(|current| &current.vips);
-    if desired.kind == DerivedKind::LoadBalancer
-        && vips.is_some_and(|vips| (may_change || vips.is_empty()) && *vips != desired.vips)
-    {
-        actions.push(Action::ApplyDerivedStatus {
-            name: name.clone(),
-            content: desired.clone(),
-        });
-    }
 }
 
 fn spec_differs(desired: &DerivedContent, existing: &ObservedObject<DerivedContent>) -> bool {
@@ -228,7 +208,6 @@ fn spec_differs(desired: &DerivedContent, existing: &ObservedObject<DerivedConte
             session_affinity,
             prefers_zone,
             selector,
-            vips: _,
         } = current;
 
         (import, kind, ports, is_direct)

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use federation_model::export::Protocol;
+
 use crate::action::Action;
-use crate::content::{ImportContent, ImportStatus};
+use crate::content::{ImportContent, ImportStatus, PENDING};
 use crate::desired::DesiredObjects;
 use crate::observed::{ObservedImport, ObservedObject, ObservedObjects};
 use crate::render;
@@ -29,18 +31,45 @@ pub(super) fn actions(
             continue;
         };
 
-        let has_status = existing
-            .content
-            .as_ref()
-            .is_some_and(|import| import.status.is_some());
+        let current = existing.content.as_ref();
+        let spec = current.and_then(|current| current.spec.as_ref());
+        if !desired.confirmed
+            && let Some(content) = spec.and_then(|it| with_new_cluster_ips(it, &import.content))
+        {
+            actions.push(Action::ApplyImport {
+                id: id.clone(),
+                content,
+            });
+        }
 
-        if (desired.confirmed || !has_status) && status_differs(&import.status, existing) {
+        let has_final_status = current
+            .and_then(|current| current.status.as_ref())
+            .is_some_and(|it| it.status.ready.reason != PENDING);
+
+        if (desired.confirmed || !has_final_status) && status_differs(&import.status, existing) {
             actions.push(Action::ApplyImportStatus {
                 id: id.clone(),
                 status: import.status.clone(),
             });
         }
     }
+}
+
+/// `current` with the cluster IPs of `desired`, if they differ. They come from this cluster, so they
+/// are right although the catalog is cached.
+fn with_new_cluster_ips(current: &ImportContent, desired: &ImportContent) -> Option<ImportContent> {
+    // An import with only SCTP ports has VIPs, which come from the catalog.
+    let has_cluster_ips =
+        !desired.ips.is_empty() && desired.ports.iter().any(|it| it.protocol != Protocol::Sctp);
+    if !has_cluster_ips || current.kind != desired.kind || current.ips == desired.ips {
+        return None;
+    }
+
+    Some(ImportContent {
+        ips: desired.ips.clone(),
+        families: desired.families.clone(),
+        ..current.clone()
+    })
 }
 
 fn content_differs(desired: &ImportContent, existing: &ObservedObject<ObservedImport>) -> bool {

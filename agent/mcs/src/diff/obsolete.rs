@@ -2,7 +2,7 @@
 //!
 //! Nothing is deleted in a terminating namespace, because Kubernetes does that. While the API
 //! server does not serve ServiceImports, the objects that they own are left to its garbage
-//! collector: a CRD that cannot be read for a moment must not remove every VIP.
+//! collector: a CRD that cannot be read for a moment must not remove every cluster IP.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -18,7 +18,7 @@ kind: ServiceExport
 metadata: {name: echo, namespace: demo}
 ";
 const IMPORT: &str = "ServiceImport demo/echo";
-const DERIVED: &str = "Service demo/isthmus-2soqq2mch7";
+const DERIVED: &str = "Service demo/echo-clusterset";
 const DERIVED_SLICE: &str = "EndpointSlice demo/isthmus-2soqq2mch7-v4";
 
 fn reconciled() -> (Input, Store) {
@@ -36,9 +36,6 @@ fn next_actions(input: &Input, api: &Store) -> Vec<String> {
         Action::Delete { object, .. } => format!("delete {object}"),
         Action::ApplyImportStatus { id, .. } => format!("status ServiceImport {id}"),
         Action::ApplyExportStatus { id, .. } => format!("status ServiceExport {id}"),
-        Action::ApplyDerivedStatus { name, .. } => {
-            format!("status Service {}/{}", name.namespace, name.name)
-        }
         other => other.object().to_string(),
     };
 
@@ -55,7 +52,7 @@ fn reconciled_server_needs_no_writes() {
 fn manual_changes_are_reverted() {
     type Edit = fn(&mut serde_json::Value);
 
-    let cases: [(&str, Edit, &[&str]); 14] = [
+    let cases: [(&str, Edit, &[&str]); 13] = [
         (
             IMPORT,
             |import| import["spec"]["ips"] = json!(["240.240.0.9"]),
@@ -109,13 +106,8 @@ fn manual_changes_are_reverted() {
         ),
         (
             DERIVED,
-            |service| service["spec"]["loadBalancerClass"] = json!("other"),
+            |service| service["spec"]["type"] = json!("NodePort"),
             &[DERIVED],
-        ),
-        (
-            DERIVED,
-            |service| service["status"]["loadBalancer"] = json!({}),
-            &["status Service demo/isthmus-2soqq2mch7"],
         ),
         (
             DERIVED_SLICE,
@@ -323,7 +315,7 @@ fn deleted_import_is_recreated_after_it_is_gone() {
     });
 
     api.edit(DERIVED, |service| {
-        service["spec"]["type"] = json!("ClusterIP")
+        service["spec"]["type"] = json!("NodePort")
     });
     assert_eq!(
         next_actions(&input, &api),

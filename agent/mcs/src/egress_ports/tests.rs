@@ -123,7 +123,7 @@ fn adopt_takes_free_ports_in_range_once() {
 }
 
 #[test]
-fn saved_ports_are_restored_and_newer_versions_rejected() {
+fn saved_ports_are_restored() {
     let mut ports = EgressPorts::new(range("16000-16009"));
     ports.assign(
         [id("demo/a:80"), id("demo/b:443")],
@@ -131,10 +131,7 @@ fn saved_ports_are_restored_and_newer_versions_rejected() {
     );
 
     let text = serde_json::to_string(&ports.save()).unwrap();
-    assert!(
-        text.starts_with("{\"version\":1,\"ports\":{\"demo/a:80\":160"),
-        "{text}"
-    );
+    assert!(text.starts_with("{\"ports\":{\"demo/a:80\":160"), "{text}");
 
     let saved: SavedPorts = serde_json::from_str(&text).unwrap();
     let restored = EgressPorts::restore(range("16000-16009"), saved.clone());
@@ -143,15 +140,6 @@ fn saved_ports_are_restored_and_newer_versions_rejected() {
         EgressPorts::restore(range("17000-17009"), saved)
             .ports()
             .is_empty()
-    );
-
-    let later = serde_json::from_str::<SavedPorts>(&text.replace("\"version\":1", "\"version\":2"))
-        .unwrap_err();
-    assert!(
-        later
-            .to_string()
-            .starts_with("unsupported version 2; this agent supports version 1"),
-        "{later}"
     );
 
     let duplicate = r#"{"version":1,"ports":{"demo/a:80":16001,"demo/b:80":16001}}"#;

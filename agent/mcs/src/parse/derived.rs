@@ -49,12 +49,7 @@ fn content(name: &ObjectName, object: &Service) -> Option<DerivedContent> {
         .collect::<Option<_>>()?;
 
     ports.sort_by_key(|port| (port.port, port.protocol));
-    let status = object
-        .status
-        .as_ref()
-        .and_then(|status| status.load_balancer.as_ref());
 
-    let ingress = status.and_then(|status| status.ingress.as_ref());
     is_derived.then(|| DerivedContent {
         import,
         kind,
@@ -66,24 +61,11 @@ fn content(name: &ObjectName, object: &Service) -> Option<DerivedContent> {
             .selector
             .as_ref()
             .is_some_and(|selector| !selector.is_empty()),
-        // With one unexpected entry the list counts as empty, so that it is written again.
-        vips: ingress
-            .into_iter()
-            .flatten()
-            .map(
-                |entry| match (entry.ip_mode.as_deref(), entry.ip.as_deref()) {
-                    (None | Some("VIP"), Some(ip)) if entry.hostname.is_none() => ip.parse().ok(),
-                    _ => None,
-                },
-            )
-            .collect::<Option<_>>()
-            .unwrap_or_default(),
     })
 }
 
 fn kind(spec: &ServiceSpec) -> Option<DerivedKind> {
-    let has_vips = spec.load_balancer_class.as_deref() == Some(VIP_CLASS)
-        && spec.allocate_load_balancer_node_ports == Some(false);
+    let has_vips = spec.load_balancer_class.as_deref() == Some(VIP_CLASS);
     match spec.type_.as_deref()? {
         "ClusterIP" if spec.cluster_ip.as_deref() == Some("None") => Some(DerivedKind::Headless),
         "ClusterIP" => Some(DerivedKind::ClusterIp),

@@ -241,7 +241,7 @@ fn derived_service_needs_its_name_and_label() {
             .collect::<Vec<_>>(),
         [80, 443]
     );
-    assert_eq!(content.vips.len(), 1);
+    assert_eq!(content.kind, crate::content::DerivedKind::LoadBalancer);
 
     for (pointer, to) in [
         ("/metadata/name", json!("other")),
@@ -263,18 +263,6 @@ fn derived_service_needs_its_name_and_label() {
         .clone()
         .unwrap();
     assert!(selector.selector);
-
-    for ingress in [
-        json!([{"hostname": "x"}]),
-        json!([{"ip": "240.240.0.1", "ipMode": "Proxy"}]),
-        Value::Null,
-    ] {
-        let none = parsed(with(&base, "/status/loadBalancer/ingress", ingress.clone()))
-            .content
-            .clone()
-            .unwrap();
-        assert_eq!(none.vips, [] as [std::net::IpAddr; 0], "{ingress}");
-    }
 }
 
 #[test]

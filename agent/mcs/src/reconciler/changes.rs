@@ -62,7 +62,6 @@ fn changed_services(input: &Input, last: &Input) -> Option<BTreeSet<ServiceId>> 
 
     let has_same_settings = plan.cluster == last.plan.cluster
         && plan.vip_view == last.plan.vip_view
-        && plan.pod_access.mode == last.plan.pod_access.mode
         && plan.pod_access.gateway_zones == last.plan.pod_access.gateway_zones
         && *clusterset == last.clusterset
         && *families == last.families

@@ -6,9 +6,7 @@ use serde_json::{Value, json};
 use super::{hash, import, name_metadata, object, owned_metadata, put};
 use crate::action::Owner;
 use crate::content::{DerivedContent, DerivedKind};
-use crate::names::{
-    DIRECT, MANAGED_BY, MANAGED_BY_VALUE, MCS_SERVICE_NAME, TOPOLOGY_MODE, VIP_CLASS,
-};
+use crate::names::{DIRECT, MANAGED_BY, MANAGED_BY_VALUE, MCS_SERVICE_NAME, TOPOLOGY_MODE};
 use crate::observed::{McsVersion, ObjectName};
 
 /// The value of the annotation `isthmus.dev/content` after `content` was applied.
@@ -34,25 +32,15 @@ pub(super) fn body(
 }
 
 /// `ipFamilies` is left to Kubernetes: a single-stack cluster would reject both families.
-/// kube-proxy forwards each VIP by the VIP's own family.
 fn spec(content: &DerivedContent) -> Value {
     let mut labels =
         json!({ MANAGED_BY: MANAGED_BY_VALUE, MCS_SERVICE_NAME: content.import.name.as_str() });
     put(&mut labels, DIRECT, content.is_direct.then_some("true"));
 
     let mut spec = match content.kind {
-        DerivedKind::ClusterIp => json!({ "type": "ClusterIP" }),
+        DerivedKind::ClusterIp | DerivedKind::LoadBalancer => json!({ "type": "ClusterIP" }),
         DerivedKind::Headless => json!({ "type": "ClusterIP", "clusterIP": "None" }),
-        DerivedKind::LoadBalancer => {
-            json!({ "type": "LoadBalancer", "loadBalancerClass": VIP_CLASS, "allocateLoadBalancerNodePorts": false })
-        }
     };
-
-    // Otherwise, the CNI would see the node as the client of a VIP. If kube-proxy does not know the
-    // pod network, it drops such connections.
-    if content.kind == DerivedKind::LoadBalancer && content.is_direct {
-        put(&mut spec, "externalTrafficPolicy", Some("Local"));
-    }
 
     put(&mut spec, "ipFamilyPolicy", Some("PreferDualStack"));
     put(
@@ -80,18 +68,4 @@ fn spec(content: &DerivedContent) -> Value {
     }
 
     json!({ "metadata": metadata, "spec": spec })
-}
-
-pub(super) fn status(name: &ObjectName, content: &DerivedContent) -> Value {
-    let ingress = content
-        .vips
-        .iter()
-        .map(|vip| json!({ "ip": vip.to_string(), "ipMode": "VIP" }));
-
-    json!({
-        "apiVersion": "v1",
-        "kind": "Service",
-        "metadata": name_metadata(&name.name, Some(name.namespace.as_str())),
-        "status": { "loadBalancer": { "ingress": ingress.collect::<Vec<_>>() } },
-    })
 }

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_data_plane::GatewayZones;
-use agent_imports::pod_access::{AddressMode, DirectEndpoint, LocalPath, ServiceAccess, Withheld};
+use agent_imports::pod_access::{DirectEndpoint, LocalPath, ServiceAccess};
 use federation_model::export::Protocol;
 use serde_json::{Value, json};
 
 use super::fixture::setup;
 use crate::absent_pods::KEEP;
 use crate::egress_ports::ports_in_use;
+use crate::names::{FIELD_MANAGER, MANAGED_BY, MANAGED_BY_VALUE, MCS_SERVICE_NAME, VIP_CLASS};
 use crate::testing::Store;
 use crate::{
     AbsentPods, Action, Freshness, Input, Object, ObservedObjects, PrunedImports, desired_objects,
@@ -22,13 +23,11 @@ const READABLE: &str = "Service demo/echo-clusterset";
 const HASHED: &str = "Service demo/isthmus-2soqq2mch7";
 const SLICE: &str = "EndpointSlice demo/isthmus-2soqq2mch7-v4";
 
-fn cluster(export: &str, mode: AddressMode) -> (Input, Store) {
-    let (mut input, store) = setup(&format!(
+fn cluster(export: &str) -> (Input, Store) {
+    setup(&format!(
         "kind: Federation\nexports: [{{cluster: west, service: demo/echo, ports: ['a:80/TCP', 'b:81/TCP'], {export}}}]
 ---\nkind: Namespace\nmetadata: {{name: demo}}"
-    ));
-    Arc::make_mut(&mut input.plan).pod_access.mode = mode;
-    (input, store)
+    ))
 }
 
 fn assign_cluster_ip(input: &mut Input, local_path: LocalPath) {
@@ -53,8 +52,13 @@ fn field(store: &Store, key: &str, pointer: &str) -> Value {
 
 #[test]
 fn new_import_gets_a_readable_name_and_is_ready_with_its_cluster_ip() {
-    let (mut input, mut store) = cluster("age: 1", AddressMode::ClusterIp { keep_vips: true });
+    let (mut input, mut store) = cluster("age: 1");
+    Arc::make_mut(&mut input.plan).pod_access.services.clear();
     store.reconcile(&input);
+    assert_eq!(
+        field(&store, "ServiceImport demo/echo", "/spec/ips/0"),
+        Value::Null
+    );
     assert_eq!(field(&store, READABLE, "/spec/type"), "ClusterIP");
     assert_eq!(
         field(
@@ -92,26 +96,23 @@ fn new_import_gets_a_readable_name_and_is_ready_with_its_cluster_ip() {
 }
 
 #[test]
-fn import_with_session_affinity_never_lists_its_vip() {
-    let (mut input, mut store) = cluster("affinity: 60", AddressMode::Vip);
+fn restored_import_gets_its_cluster_ip_before_the_catalog_is_confirmed() {
+    let (mut input, mut store) = cluster("age: 1");
+    Arc::make_mut(&mut input.catalog).freshness = Freshness::Cached;
     Arc::make_mut(&mut input.plan).pod_access.services.clear();
     store.reconcile(&input);
-    assert_eq!(
-        field(&store, "ServiceImport demo/echo", "/spec/ips/0"),
-        Value::Null
-    );
 
     assign_cluster_ip(&mut input, LocalPath::Gateway);
     store.reconcile(&input);
-    assert_eq!(
-        field(&store, "ServiceImport demo/echo", "/spec/ips"),
-        json!(["10.96.0.9"])
-    );
+
+    let import = |pointer| field(&store, "ServiceImport demo/echo", pointer);
+    assert_eq!(import("/spec/ips"), json!(["10.96.0.9"]));
+    assert_eq!(import("/status/conditions/0/reason"), "Ready");
 }
 
 #[test]
 fn service_of_a_user_keeps_the_readable_name() {
-    let (input, mut store) = cluster("age: 1", AddressMode::ClusterIp { keep_vips: true });
+    let (input, mut store) = cluster("age: 1");
     store.put(
         json!({"kind": "Service", "metadata": {"namespace": "demo", "name": "echo-clusterset"}, "spec": {}}),
     );
@@ -128,54 +129,28 @@ fn service_of_a_user_keeps_the_readable_name() {
 }
 
 #[test]
-fn existing_import_keeps_its_service_and_loses_its_vip_only_on_request() {
-    let (mut input, mut store) = cluster("age: 1", AddressMode::Vip);
-    assign_cluster_ip(&mut input, LocalPath::Gateway);
-    store.reconcile(&input);
+fn service_with_vips_keeps_its_name_cluster_ip_and_port_names() {
+    let (input, mut store) = cluster("age: 1");
+    let labels = json!({MANAGED_BY: MANAGED_BY_VALUE, MCS_SERVICE_NAME: "echo"});
+    let ports =
+        [80, 81].map(|port| json!({"name": format!("p{port}"), "port": port, "protocol": "TCP"}));
+    let service = json!({
+        "kind": "Service",
+        "metadata": {"namespace": "demo", "name": "isthmus-2soqq2mch7", "labels": labels},
+        "spec": {"type": "LoadBalancer", "loadBalancerClass": VIP_CLASS, "ipFamilyPolicy": "PreferDualStack", "ports": ports},
+    });
+    store.apply(HASHED, FIELD_MANAGER, false, service);
     let uid = field(&store, HASHED, "/metadata/uid");
 
-    for (keep_vips, expected) in [
-        (true, "LoadBalancer"),
-        (false, "ClusterIP"),
-        (true, "ClusterIP"),
-    ] {
-        Arc::make_mut(&mut input.plan).pod_access.mode = AddressMode::ClusterIp { keep_vips };
-        store.reconcile(&input);
-        assert_eq!(
-            (
-                field(&store, HASHED, "/spec/type"),
-                &field(&store, HASHED, "/metadata/uid")
-            ),
-            (expected.into(), &uid)
-        );
-
-        assert_eq!(
-            field(&store, "ServiceImport demo/echo", "/spec/ips"),
-            json!(["10.96.0.9"])
-        );
-        assert!(store.get(READABLE).is_none());
-    }
-}
-
-#[test]
-fn isolated_import_over_the_limit_takes_no_node_port() {
-    let (mut input, mut store) = cluster("age: 1", AddressMode::Vip);
-    assign_cluster_ip(&mut input, LocalPath::Direct);
-
-    for (withheld, expected) in [(None, "LoadBalancer"), (Some(Withheld::Vips), "ClusterIP")] {
-        Arc::make_mut(&mut input.plan)
-            .pod_access
-            .services
-            .values_mut()
-            .for_each(|it| it.withheld = withheld);
-
-        store.reconcile(&input);
-        assert_eq!(field(&store, HASHED, "/spec/type"), expected);
-        assert_eq!(
-            field(&store, HASHED, "/spec/externalTrafficPolicy") == "Local",
-            withheld.is_none()
-        );
-    }
+    store.reconcile(&input);
+    assert_eq!(field(&store, HASHED, "/spec/type"), "ClusterIP");
+    assert_eq!(
+        field(&store, HASHED, "/spec/loadBalancerClass"),
+        Value::Null
+    );
+    assert_eq!(field(&store, HASHED, "/metadata/uid"), uid);
+    assert_eq!(field(&store, HASHED, "/spec/ports/0/name"), "p80");
+    assert!(store.get(READABLE).is_none());
 }
 
 #[test]
@@ -239,7 +214,7 @@ fn service_of_an_absent_pod_remains_for_an_hour_without_endpoints() {
 
 #[test]
 fn service_of_a_pruned_export_loses_its_owner_and_remains_for_five_minutes() {
-    let (input, mut store) = cluster("", AddressMode::ClusterIp { keep_vips: false });
+    let (input, mut store) = cluster("");
     store.reconcile(&input);
     let (pruned, _) = setup("kind: Federation\n---\nkind: Namespace\nmetadata: {name: demo}");
 
@@ -285,16 +260,15 @@ fn service_of_a_pruned_export_loses_its_owner_and_remains_for_five_minutes() {
 
 #[test]
 fn service_follows_changes_of_the_session_affinity_and_of_the_type() {
-    let mode = AddressMode::ClusterIp { keep_vips: true };
-    let (input, mut store) = cluster("affinity: 60", mode);
+    let (input, mut store) = cluster("affinity: 60");
     store.reconcile(&input);
     assert_eq!(field(&store, READABLE, "/spec/sessionAffinity"), "ClientIP");
 
-    store.reconcile(&cluster("age: 1", mode).0);
+    store.reconcile(&cluster("age: 1").0);
     assert_ne!(field(&store, READABLE, "/spec/sessionAffinity"), "ClientIP");
 
     let uid = field(&store, READABLE, "/metadata/uid");
-    store.reconcile(&cluster("headless: true", mode).0);
+    store.reconcile(&cluster("headless: true").0);
     assert_eq!(field(&store, READABLE, "/spec/clusterIP"), "None");
     assert_ne!(
         field(&store, READABLE, "/metadata/uid"),
@@ -305,7 +279,7 @@ fn service_follows_changes_of_the_session_affinity_and_of_the_type() {
 
 #[test]
 fn slices_list_preferred_pods_for_their_ports_and_the_gateways_for_the_others() {
-    let (mut input, mut store) = cluster("age: 1", AddressMode::ClusterIp { keep_vips: true });
+    let (mut input, mut store) = cluster("age: 1");
     assign_cluster_ip(&mut input, LocalPath::Direct);
 
     let port = |number| NonZeroU16::new(number).unwrap();
@@ -350,7 +324,7 @@ fn slices_list_preferred_pods_for_their_ports_and_the_gateways_for_the_others() 
 
 #[test]
 fn network_policy_and_pods_apply_before_the_catalog_is_confirmed() {
-    let (mut input, mut store) = cluster("age: 1", AddressMode::Vip);
+    let (mut input, mut store) = cluster("age: 1");
     store.reconcile(&input);
     Arc::make_mut(&mut input.catalog).freshness = Freshness::Cached;
     assign_cluster_ip(&mut input, LocalPath::Direct);
@@ -371,14 +345,8 @@ fn network_policy_and_pods_apply_before_the_catalog_is_confirmed() {
     input.direct = Arc::new([("demo/echo".parse().unwrap(), [pod].into())].into());
     store.reconcile(&input);
     assert_eq!(
-        field(&store, HASHED, "/metadata/labels/isthmus.dev~1direct"),
+        field(&store, READABLE, "/metadata/labels/isthmus.dev~1direct"),
         "true"
-    );
-
-    assert_eq!(
-        field(&store, HASHED, "/spec/externalTrafficPolicy"),
-        "Local",
-        "the VIP must not hide the client"
     );
     assert_eq!(field(&store, SLICE, "/ports/0/name"), "b");
 
@@ -390,7 +358,7 @@ fn network_policy_and_pods_apply_before_the_catalog_is_confirmed() {
 
 #[test]
 fn ports_have_the_names_of_the_import_unless_they_already_have_numbered_names() {
-    let (input, mut store) = cluster("", AddressMode::ClusterIp { keep_vips: false });
+    let (input, mut store) = cluster("");
     let names = |store: &Store, key| {
         let object = store.get(key).unwrap();
         let ports = object
@@ -412,8 +380,7 @@ fn ports_have_the_names_of_the_import_unless_they_already_have_numbered_names() 
 
 #[test]
 fn slices_have_zone_hints_only_while_the_import_and_the_installation_prefer_zones() {
-    let mode = AddressMode::ClusterIp { keep_vips: false };
-    let (mut input, mut store) = cluster("age: 1, distribution: PreferSameZone", mode);
+    let (mut input, mut store) = cluster("age: 1, distribution: PreferSameZone");
     let gateway = "10.1.0.7".parse().unwrap();
     input.gateways = [gateway].into();
     let zones = GatewayZones {

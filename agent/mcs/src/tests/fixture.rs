@@ -208,19 +208,13 @@ pub(crate) fn input(federation: &Federation) -> Input {
         given => given.to_vec(),
     };
 
-    // Imports with session affinity list the address that Kubernetes assigns.
+    // The addresses that Kubernetes assigns to each derived Service.
     let assigned = ServiceAccess {
-        cluster_ips: vec!["10.96.0.9".parse().unwrap()],
+        cluster_ips: vec!["10.96.0.9".parse().unwrap(), "fd00:96::9".parse().unwrap()],
         ..ServiceAccess::default()
     };
-
-    let sticky = federation
-        .exports
-        .iter()
-        .filter(|export| export.affinity.is_some());
-    let services = sticky
-        .map(|export| (export.service.clone(), assigned.clone()))
-        .collect();
+    let services = view.vips.keys().map(|id| (id.clone(), assigned.clone()));
+    let services = services.collect();
 
     Input {
         plan: Arc::new(PlanConfig {
@@ -231,6 +225,7 @@ pub(crate) fn input(federation: &Federation) -> Input {
             listen_ports: None,
             namespaces: None,
             pod_access: PodAccess {
+                has_derived_services: true,
                 services,
                 ..PodAccess::default()
             },

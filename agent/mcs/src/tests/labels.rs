@@ -4,7 +4,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_imports::pod_access::{FailoverClients, RemotePorts, ServiceAccess};
+use agent_imports::pod_access::{RemotePorts, ServiceAccess};
 use agent_objects::service_labels::{Decision, ExportDecision, Obstacle};
 use federation_model::ServiceId;
 use federation_model::export::Protocol;
@@ -142,7 +142,7 @@ fn service_with_a_policy_that_the_gateways_cannot_evaluate_gets_no_endpoints() {
     let mut cluster = Cluster::new();
     cluster.has_ready_pod = false;
     let access = ServiceAccess {
-        failover: FailoverClients::None,
+        has_unevaluated_policy: true,
         ..ServiceAccess::default()
     };
     let plan = Arc::make_mut(&mut cluster.input.plan);

@@ -49,10 +49,7 @@ pub(super) fn add<T>(
 ) {
     for (is_negated, values) in [false, true].into_iter().zip(values) {
         if !values.is_empty() {
-            all.push(Condition {
-                attribute: attribute(values),
-                is_negated,
-            });
+            all.push(Condition::new(attribute(values), is_negated));
         }
     }
 }

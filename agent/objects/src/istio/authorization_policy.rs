@@ -12,7 +12,6 @@ use serde_json::{Map, Value};
 use super::access_conditions::{When, accounts, add, identities, ports, trust_domains};
 use super::access_values::{PolicyPath, PortText, TrustDomainText};
 use super::selection::{Selector, TargetRef, policy_selection};
-use super::shared_spec::shared_text;
 use super::{Manifest, Metadata, security_resource};
 use crate::list::List;
 use crate::sharing::SHARE;
@@ -352,7 +351,8 @@ fn shared(
 
 fn raw_spec(document: &Document<'_>) -> Result<Arc<str>, Finding> {
     let spec: Option<Value> = document.spec()?;
-    Ok(shared_text(&spec.unwrap_or_else(|| Value::Object(Map::new()))).into())
+    let spec = spec.unwrap_or_else(|| Value::Object(Map::new()));
+    Ok(spec.to_string().into())
 }
 
 #[cfg(test)]
@@ -395,13 +395,7 @@ mod tests {
         };
 
         let accounts = Attribute::Identity(vec![account("demo", "a"), account("shop", "b")]);
-        assert_eq!(
-            rule.from[0][0],
-            Condition {
-                attribute: accounts,
-                is_negated: false
-            }
-        );
+        assert_eq!(rule.from[0][0], Condition::new(accounts, false));
 
         let path = Text::Regex("/a/[^/]+/b.*".to_owned().try_into().unwrap());
         let paths = Attribute::Path(vec![path, Text::Prefix("/c".to_owned())]);
@@ -411,11 +405,8 @@ mod tests {
         let roles = ["realm", "roles"].map(str::to_owned).into();
         let claim = Attribute::Claim(roles, vec![Glob::Exact("admin".to_owned())]);
 
-        let [header, claim] =
-            [(header, true), (claim, false)].map(|(attribute, is_negated)| Condition {
-                attribute,
-                is_negated,
-            });
+        let [header, claim] = [(header, true), (claim, false)]
+            .map(|(attribute, is_negated)| Condition::new(attribute, is_negated));
         assert_eq!(rule.when, [header, claim]);
 
         let selection = Selection::Pods([("app".to_owned(), "web".to_owned())].into());

@@ -64,6 +64,7 @@ pub(super) const WRITTEN: &[&str] = &[
     "accepts-waypoints",
     "address",
     "cluster",
+    // The chart of release 0.5 has written it, so `isthmus analyze` can meet it in manifests.
     "compatibility-version",
     "config",
     "content",
@@ -73,6 +74,7 @@ pub(super) const WRITTEN: &[&str] = &[
     "fixed-replicas",
     "gateway",
     "keeps-connections",
+    "subset-only",
     "lab",
     "name-server",
     "name-servers",

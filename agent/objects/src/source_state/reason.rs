@@ -56,6 +56,8 @@ pub enum Reason {
     NotHttp,
     /// HTTP policies or a waypoint apply to a port without a declared protocol.
     UndeclaredProtocol,
+    /// An AuthorizationPolicy does not apply to the UDP port of a pod with a sidecar.
+    UdpUnprotected,
     /// The weights of a VirtualService do not add up to 100.
     Weights,
     /// An older DestinationRule has the same host, so that this one is ignored.
@@ -84,7 +86,7 @@ pub enum Reason {
     EndsFailover,
     /// Tokens are checked, but none is required.
     TokenNotRequired,
-    /// A security policy needs a root namespace to reach its workloads.
+    /// A resource needs a root namespace to reach its workloads.
     NotRootNamespace,
     /// No policy applies to a Service, although its namespace has some.
     OpenService,
@@ -100,8 +102,6 @@ pub enum Reason {
     AddressInUse,
     /// The ServiceEntries, DestinationRules or routes of a namespace are too large together.
     QuotaExceeded,
-    /// An Istio Gateway no longer gets pods outside of its namespace.
-    GatewayMoved,
     /// A DestinationRule names files that the proxies of other namespaces do not load.
     FileNotAllowed,
     /// A Gateway cannot publish a global host, or has an invalid annotation for it.
@@ -116,6 +116,8 @@ pub enum Reason {
     UnknownImport,
     /// Ambient pods name a waypoint that does not exist.
     UnknownWaypoint,
+    /// Ambient clients do not fail over, because they would lose a route that changes requests.
+    RouteBlocksFailover,
     /// A policy needs proxies, and the cluster has none.
     MeshDisabled,
     /// Only the east-west gateways enforce an AuthorizationPolicy for some pods.
@@ -144,7 +146,7 @@ impl Reason {
     ];
 
     /// Every reason of a problem that only other objects, or the clusterset, show.
-    pub const OF_ROUTES: [Self; 39] = [
+    pub const OF_ROUTES: [Self; 40] = [
         Self::NotRootNamespace,
         Self::UnknownService,
         Self::UnknownPort,
@@ -155,6 +157,7 @@ impl Reason {
         Self::HiddenRule,
         Self::NotHttp,
         Self::UndeclaredProtocol,
+        Self::UdpUnprotected,
         Self::Weights,
         Self::SameHost,
         Self::OtherNamespace,
@@ -174,7 +177,6 @@ impl Reason {
         Self::RejectedByProxy,
         Self::AddressInUse,
         Self::QuotaExceeded,
-        Self::GatewayMoved,
         Self::FileNotAllowed,
         Self::GlobalHostIgnored,
         Self::InvalidExport,
@@ -182,12 +184,13 @@ impl Reason {
         Self::UnknownCluster,
         Self::UnknownImport,
         Self::UnknownWaypoint,
+        Self::RouteBlocksFailover,
         Self::MeshDisabled,
         Self::GatewayOnly,
     ];
 
     /// The warnings that mean that a resource, or a part of it, has no effect.
-    pub(super) const OF_IGNORED: [Self; 23] = [
+    pub(super) const OF_IGNORED: [Self; 24] = [
         Self::Duplicate,
         Self::NotSupported,
         Self::FieldIgnored,
@@ -210,6 +213,7 @@ impl Reason {
         Self::UnknownCluster,
         Self::UnknownImport,
         Self::UnknownWaypoint,
+        Self::RouteBlocksFailover,
         Self::MeshDisabled,
     ];
 
@@ -245,6 +249,7 @@ impl Reason {
             Self::HiddenRule => "hidden_rule",
             Self::NotHttp => "not_http",
             Self::UndeclaredProtocol => "undeclared_protocol",
+            Self::UdpUnprotected => "udp_unprotected",
             Self::Weights => "weights",
             Self::SameHost => "same_host",
             Self::OtherNamespace => "other_namespace",
@@ -266,7 +271,6 @@ impl Reason {
             Self::RejectedByProxy => "rejected_by_proxy",
             Self::AddressInUse => "address_in_use",
             Self::QuotaExceeded => "quota_exceeded",
-            Self::GatewayMoved => "gateway_moved",
             Self::FileNotAllowed => "file_not_allowed",
             Self::GlobalHostIgnored => "global_host_ignored",
             Self::NotRootNamespace => "not_root_namespace",
@@ -276,6 +280,7 @@ impl Reason {
             Self::UnknownCluster => "unknown_cluster",
             Self::UnknownImport => "unknown_import",
             Self::UnknownWaypoint => "unknown_waypoint",
+            Self::RouteBlocksFailover => "route_blocks_failover",
             Self::MeshDisabled => "mesh_disabled",
             Self::GatewayOnly => "gateway_only",
         }

@@ -8,7 +8,7 @@ use agent_data_plane::sidecars::PortSet;
 use agent_data_plane::{Admission, ServicePortId, Trust};
 use federation_model::{ExportScope, TrustDomain};
 
-use super::{Call, Decision, EffectivePolicies, Verdict};
+use super::{Call, Decision, EffectivePolicies, Sent, Verdict};
 
 /// The scope of each exported port.
 pub type ExportScopes = BTreeMap<ServicePortId, ExportScope>;
@@ -22,6 +22,8 @@ pub struct ConnectionChecks<P = Arc<EffectivePolicies>> {
     pub exports: Arc<ExportScopes>,
     /// The ports of the workload that accept only mTLS.
     pub mtls_required: PortSet,
+    /// The ports that accept only HTTP, because of an [`EffectivePolicies::http_policy`].
+    pub http_required: PortSet,
     /// The AuthorizationPolicies, as far as the proxy can enforce them.
     pub policies: P,
 }
@@ -67,6 +69,15 @@ impl<P: PolicyStage> ConnectionChecks<P> {
     }
 
     fn decide_in(&self, scope: Option<&ExportScope>, call: Call<'_>) -> Decision {
+        if matches!(call.sent, Sent::Tcp) && self.http_required.contains(call.port.get()) {
+            return Decision {
+                verdict: Verdict::Denied,
+                reason: "a RequestAuthentication or RateLimitPolicy admits only HTTP, unless a \
+                         Service declares the port as TCP"
+                    .to_owned(),
+            };
+        }
+
         let requires_mtls = self.mtls_required.contains(call.port.get());
 
         match self.trust.admit(Admission {

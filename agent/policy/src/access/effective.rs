@@ -83,6 +83,16 @@ impl NamedRule {
 }
 
 impl EffectivePolicies {
+    /// The first RequestAuthentication or RateLimitPolicy, as `Kind namespace/name`. A client could
+    /// avoid it with a connection that the proxy does not take for HTTP.
+    pub fn http_policy(&self) -> Option<String> {
+        if let Some((name, _)) = self.authentications.first() {
+            return Some(format!("RequestAuthentication {name}"));
+        }
+        let (name, _) = self.rate_limits.first()?;
+        Some(format!("RateLimitPolicy {name}"))
+    }
+
     /// Denies all clients in each stage, because Envoy can apply some stages of a response that it
     /// rejects.
     pub fn deny_all(id: &str, description: &str) -> Self {

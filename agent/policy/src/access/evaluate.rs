@@ -1,6 +1,7 @@
 //! Whether a rule matches a request or connection. `agent/xds/src/security/condition.rs` encodes
 //! the same rules for Envoy, and tests compare both.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use federation_model::TrustDomain;
@@ -31,8 +32,25 @@ impl Evaluator<'_> {
 
     fn condition(&self, condition: &Condition, effect: MatchEffect) -> Truth {
         let effect = effect.of_values(condition.is_negated);
-        self.has_value(&condition.attribute, effect)
-            .negate_if(condition.is_negated)
+        let value = match self.has_value(&condition.attribute, effect) {
+            Truth::False => self.is_named_pod(&condition.pod_addresses),
+            value => value,
+        };
+        value.negate_if(condition.is_negated)
+    }
+
+    /// The local east-west gateway also connects for pods without an identity.
+    fn is_named_pod(&self, addresses: &BTreeSet<IpAddr>) -> Truth {
+        let client = self.call.client;
+        let has_identity =
+            client.is_some_and(|it| !it.is_gateway() || it.trust_domain() != self.own);
+        if has_identity || addresses.is_empty() {
+            return Truth::False;
+        }
+
+        Truth::of_known(self.call.connection.source, |source| {
+            addresses.contains(&source.to_canonical())
+        })
     }
 
     /// Whether the attribute has one of the listed values.

@@ -2,30 +2,19 @@
 
 use agent_ir::BackendId;
 use agent_objects::source_state::{Problem, Reason, Severity};
-use agent_objects::{FieldPath, Kind, LocalObjects, ObjectKey};
-use agent_policy::{Clients, ServiceEntry};
+use agent_objects::{FieldPath, Kind, ObjectKey};
+use agent_policy::ServiceEntry;
 use federation_model::AppProtocol;
 
 use super::Checker;
 use crate::MeshSettings;
 
-/// The ServiceEntries whose `exportTo` includes namespaces that do not get them. Unlike
-/// [`super::check`], it also lists those without `exportTo`, which releases before 0.3 gave to all
-/// namespaces.
-pub fn narrowed_service_entries(objects: &LocalObjects, settings: &MeshSettings) -> Vec<Problem> {
-    objects
-        .service_entries
-        .iter()
-        .filter_map(|(key, entry)| narrowed(key, entry, settings))
-        .collect()
-}
-
+/// The finding for an `exportTo` that lists namespaces that do not get the ServiceEntry.
 fn narrowed(key: &ObjectKey, entry: &ServiceEntry, settings: &MeshSettings) -> Option<Problem> {
-    let names_others = entry.clients == Clients::All
-        || entry
-            .clients
-            .listed()
-            .any(|other| *other.as_str() != *key.namespace);
+    let names_others = entry
+        .clients
+        .listed()
+        .any(|other| *other.as_str() != *key.namespace);
     let is_narrowed = names_others && settings.is_local_entry(&key.namespace);
     if !is_narrowed {
         return None;
@@ -97,10 +86,8 @@ impl Checker<'_> {
     /// Clients use the ServiceEntry of their own namespace, or else the oldest one.
     pub(super) fn service_entry(&mut self, entry: &ServiceEntry) {
         self.shared_tcp_port(entry);
-        if entry.clients != Clients::All {
-            self.findings
-                .extend(narrowed(self.key, entry, self.settings));
-        }
+        self.findings
+            .extend(narrowed(self.key, entry, self.settings));
 
         for (index, host) in entry.hosts.iter().enumerate() {
             let of_host = host

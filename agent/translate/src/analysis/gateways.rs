@@ -1,16 +1,14 @@
 //! Checks of Istio Gateways, and of VirtualServices for them.
 
-use agent_inject::gateway::{GATEWAY_LABEL, GATEWAY_POD_LABEL, label_value};
+use agent_inject::gateway::GATEWAY_POD_LABEL;
 use agent_objects::source_state::Reason;
 use agent_objects::{FieldPath, IstioGateway, ServerHost, VirtualService};
-use agent_policy::{gateway_labels, matches_labels};
+use agent_policy::matches_labels;
 
 use super::Checker;
-use crate::ingress::istio::is_shared;
 
 impl Checker<'_> {
-    /// Reports pods outside of its namespace that served a Gateway in earlier releases. In a
-    /// cluster, the finding ends with these pods.
+    /// Reports a selector that matches the gateway pods of another team, which do not serve it.
     pub(super) fn istio_gateway(&mut self, gateway: &IstioGateway) {
         let Self {
             key,
@@ -22,35 +20,10 @@ impl Checker<'_> {
             return;
         }
 
-        let field = FieldPath::of(&["spec", "selector"]);
-        let selector = gateway_labels(&gateway.selector);
-
-        let foreign = || {
-            inventory
-                .pods
-                .as_deref()
-                .into_iter()
-                .flatten()
-                .filter(|(namespace, _)| *namespace.as_str() != *key.namespace)
-        };
-
-        let label = label_value(&selector);
-        let has_system_pods = inventory.pods.is_none()
-            || foreign().any(|(namespace, labels)| {
-                settings.is_root(namespace.as_str()) && labels.get(GATEWAY_LABEL) == Some(&label)
-            });
-
-        if has_system_pods && !selector.is_empty() && !is_shared(key, gateway, settings) {
-            let message = format!(
-                "its pods run in {}, with another address and identity than in the system namespace, where earlier releases ran them: \
-                 to keep them there, add the selector {selector} to the chart value ingress.sharedSelectors",
-                key.namespace
-            );
-            self.warn(Reason::GatewayMoved, field.clone(), message);
-        }
-
-        let selects_other_team = foreign().any(|(namespace, labels)| {
-            !settings.is_root(namespace.as_str())
+        let mut pods = inventory.pods.as_deref().into_iter().flatten();
+        let selects_other_team = pods.any(|(namespace, labels)| {
+            *namespace.as_str() != *key.namespace
+                && !settings.is_root(namespace.as_str())
                 && labels.contains_key(GATEWAY_POD_LABEL)
                 && matches_labels(&gateway.selector, labels)
         });
@@ -58,7 +31,8 @@ impl Checker<'_> {
         if selects_other_team {
             let message = "matches gateway pods of another namespace, which serve only the Gateways of that namespace: to use them, \
                            move the Gateway there, or add that namespace to the chart value sidecars.rootNamespaces";
-            self.warn(Reason::GatewayMoved, field, message);
+            let field = FieldPath::of(&["spec", "selector"]);
+            self.warn(Reason::NotRootNamespace, field, message);
         }
     }
 

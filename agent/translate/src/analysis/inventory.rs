@@ -14,6 +14,7 @@ use agent_objects::source_state::Problem;
 use agent_policy::telemetry::Providers;
 use federation_model::{Namespace, ServiceId, SharedMap, TrustDomain};
 
+use super::{blocked_failovers, datagrams};
 use crate::backends::client_tls::SecretErrors;
 use crate::catalog::catalog;
 use crate::cluster::{EndpointFilter, MeshObjects};
@@ -55,6 +56,8 @@ pub struct Inventory {
     pub(super) left_out: Vec<Problem>,
     /// See [`MeshObjects::ignored_endpoints`].
     pub(super) ignored_endpoints: SharedMap<ServiceId, IpAddr>,
+    pub(super) open_udp_ports: datagrams::OpenPorts,
+    pub(super) blocked_failovers: blocked_failovers::Services,
 }
 
 impl Inventory {
@@ -84,6 +87,8 @@ impl Inventory {
             aliases: hosts.aliases.clone(),
             secret_errors: secret_errors.clone(),
             left_out: left_out.clone(),
+            open_udp_ports: datagrams::open_ports(ir, mesh),
+            blocked_failovers: blocked_failovers::find(ir),
             trust_domains: Some(trust_domains.cloned().collect()),
             providers: Some(ir.policies.all.authorizers.keys().cloned().collect()),
             telemetry: Some(Arc::clone(providers)),

@@ -133,16 +133,11 @@ pub(super) fn check(
             &RequestAuthentication::RESOURCE,
             key,
             &policy.selection,
-            "avoids the validation of tokens",
+            "fails",
         );
     }
 
     for (key, policy) in &objects.rate_limit_policies {
-        check_policy(
-            &RateLimitPolicy::RESOURCE,
-            key,
-            &policy.selection,
-            "avoids the limits",
-        );
+        check_policy(&RateLimitPolicy::RESOURCE, key, &policy.selection, "fails");
     }
 }

@@ -52,18 +52,10 @@ impl Context<'_> {
                     ..endpoint
                 })
             }),
-            Some(TlsMode::Mesh)
-                if self
-                    .settings
-                    .semantics
-                    .destinations()
-                    .istio_mutual_requires_mtls =>
-            {
-                self.require_mtls(backend, None)
-            }
+            Some(TlsMode::Mesh) => self.require_mtls(backend, None),
             Some(TlsMode::MeshWithSni(sni)) => self.require_mtls(backend, Some(&sni)),
             Some(TlsMode::MeshWithNames { sni, .. }) => self.require_mtls(backend, sni.as_ref()),
-            Some(TlsMode::Mesh) | None => {}
+            None => {}
         }
 
         if let Some((tls, name)) = backend.policy.origination().zip(backend.secret()) {

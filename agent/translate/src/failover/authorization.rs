@@ -6,9 +6,9 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use agent_policy::{
-    Attribute, Authorization, AuthorizationPolicy, ByNamespace, Call, Condition, Connection,
-    IpRange, MatchEffect, PolicyKey, PolicySet, PolicyTarget, RequestAuthentication, RuleSet, Sent,
-    Truth, Verdict, matches_labels,
+    Attribute, Authorization, AuthorizationPolicy, ByNamespace, Call, Connection, IpRange,
+    MatchEffect, PolicyKey, PolicySet, PolicyTarget, RequestAuthentication, Sent, Truth, Verdict,
+    matches_labels,
 };
 use federation_model::export::Protocol;
 use federation_model::{AppProtocol, Namespace, SpiffeId, TrustDomain};
@@ -26,6 +26,8 @@ pub(super) struct PodCheck {
     port: NonZeroU16,
     /// Whether the proxy of the pods reads no HTTP on the port.
     is_opaque: bool,
+    /// Whether the pods have a proxy, and the port is for UDP.
+    filters_datagrams: bool,
     requires_mtls: bool,
     /// Whether the application relies on its proxy to verify a token.
     needs_token: bool,
@@ -48,9 +50,10 @@ impl PodCheck {
         let set = security.policy_set(&pods.namespace, PolicyTarget::Pod(Some(labels)));
         let effective = security.lower(&set);
 
-        // Proxies do not see datagrams.
-        let has_proxy = pods.has_proxy && port.protocol == Protocol::Tcp;
-        let is_opaque = has_proxy && port.app == AppProtocol::Tcp;
+        // A datagram counts as a plaintext connection without HTTP.
+        let has_proxy = pods.has_proxy;
+        let filters_datagrams = has_proxy && port.protocol == Protocol::Udp;
+        let is_opaque = filters_datagrams || (has_proxy && port.app == AppProtocol::Tcp);
         let rules = match (has_proxy, is_opaque) {
             (true, true) => effective.tcp,
             (true, false) => effective.http,
@@ -85,7 +88,8 @@ impl PodCheck {
             rules: Arc::clone(&rules),
             port: number,
             is_opaque,
-            requires_mtls: has_proxy && strict.contains(number.get()),
+            filters_datagrams,
+            requires_mtls: has_proxy && !filters_datagrams && strict.contains(number.get()),
             needs_token: token.is_some(),
             request_policy: request_policy.clone(),
             is_shared: token.is_none() && unshared.is_none() && !about_requests.is_empty(),
@@ -97,7 +101,7 @@ impl PodCheck {
 
     /// Whether it can deny a client with mTLS.
     pub(super) fn has_rules(&self) -> bool {
-        self.needs_token || stages(&self.rules).any(|stage| stage.enforced.is_some())
+        self.needs_token || self.rules.is_enforced()
     }
 
     /// Whether only the local pods could decide about some clients with mTLS.
@@ -135,11 +139,14 @@ impl PodCheck {
     }
 
     /// The blocks to which its rules compare the address of a client.
-    pub(super) fn address_blocks(&self) -> impl Iterator<Item = &IpRange> {
-        conditions(&self.rules).flat_map(|condition| match &condition.attribute {
-            Attribute::Address(blocks) | Attribute::ForwardedAddress(blocks) => blocks.as_slice(),
-            _ => &[],
-        })
+    pub(super) fn address_blocks(&self) -> Vec<IpRange> {
+        self.rules.address_blocks()
+    }
+
+    /// Whether the east-west gateway must decide for a client. The proxy of the pods sees only the
+    /// gateway, so it neither recognizes a pod by its address nor filters these datagrams.
+    pub(super) fn is_hidden_by_gateway(&self, address: IpAddr) -> bool {
+        self.filters_datagrams || self.rules.names_pod_at(address)
     }
 }
 
@@ -245,23 +252,10 @@ fn without_identities(rules: &Authorization) -> Authorization {
     rules
 }
 
-fn stages(rules: &Authorization) -> impl Iterator<Item = &RuleSet> {
-    [&rules.custom, &rules.deny].into_iter().chain(&rules.allow)
-}
-
-fn conditions(rules: &Authorization) -> impl Iterator<Item = &Condition> {
-    let enforced = stages(rules).flat_map(|stage| stage.enforced.iter().flatten());
-    enforced.flat_map(|named| named.rule.conditions())
-}
-
 /// The ports that policies name, and one that stands for all others.
 fn distinct_ports(rules: &Authorization, named: &BTreeSet<u16>) -> BTreeSet<NonZeroU16> {
     let mut ports = BTreeSet::from_iter(named.iter().copied().filter_map(NonZeroU16::new));
-    for condition in conditions(rules) {
-        if let Attribute::Port(listed) = &condition.attribute {
-            ports.extend(listed);
-        }
-    }
+    ports.extend(rules.named_ports());
 
     let mut all = (1..=u16::MAX).filter_map(NonZeroU16::new);
     let other = all.find(|port| !ports.contains(port));

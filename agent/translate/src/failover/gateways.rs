@@ -75,14 +75,10 @@ impl Filters {
         for (id, guard) in guards.iter().filter(|(_, guard)| guard.is_at_gateways) {
             let ports = guard.ports.iter();
             for (&(port, protocol), own) in ports.filter(|(_, it)| !it.without_proxy.is_open()) {
-                let mut filters = PortFilters {
+                let filters = PortFilters {
                     remote: all.number(&own.without_proxy),
-                    ..PortFilters::default()
+                    local: all.number(&own.to_local_pods),
                 };
-                // The proxies of the local pods apply all other policies themselves.
-                if own.is_isolated {
-                    filters.local = all.number(&own.network);
-                }
 
                 let table = match protocol {
                     Protocol::Udp => &mut all.udp,

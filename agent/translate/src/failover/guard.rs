@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::num::NonZeroU16;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use agent_data_plane::client_filter::ClientSet;
@@ -10,11 +11,11 @@ use agent_ir::Workload;
 use agent_ir::memo::Memo;
 use agent_objects::{NetworkPolicy, PeerAuthentication, Table};
 use agent_policy::{SecurityPolicies, Verdict};
+use agent_policy::{is_complete, ranges_where};
 use federation_model::export::Protocol;
 use federation_model::{IpFamily, ServiceId, SpiffeId, TrustDomain};
 
 use super::FailoverInput;
-use super::addresses::{is_complete, ranges_where};
 use super::authorization::{self, PodCheck};
 use super::network::{self, PodFilter, PodGroup, unevaluated_policies};
 use super::services::{LocalPort, LocalService};
@@ -84,8 +85,9 @@ pub struct ServiceGuard {
 pub(super) struct PortGuard {
     /// The clients that the NetworkPolicies admit.
     pub(super) network: PodFilter,
-    /// Whether an ingress rule is among them.
-    pub(super) is_isolated: bool,
+    /// The clients that may reach the local pods through an east-west gateway. The proxies of these
+    /// pods apply all other policies themselves.
+    pub(super) to_local_pods: PodFilter,
     /// The clients without a proxy that may reach other clusters.
     pub(super) without_proxy: PodFilter,
     is_blocked: bool,
@@ -171,8 +173,14 @@ impl ServiceGuard {
 
         let is_blocked = self.blocked_by.is_some();
         let mut without_proxy = network.clone();
+        let mut to_local_pods = if is_isolated {
+            network.clone()
+        } else {
+            PodFilter::default()
+        };
         for check in &checks {
             self.require_check(&mut without_proxy, check, service, &policies.trust_domain);
+            require_hidden_clients(&mut to_local_pods, check, &policies.trust_domain);
         }
         if is_blocked {
             without_proxy.0 = vec![ClientSet::default()];
@@ -180,7 +188,7 @@ impl ServiceGuard {
 
         PortGuard {
             network,
-            is_isolated,
+            to_local_pods,
             without_proxy,
             is_blocked,
             checks,
@@ -198,16 +206,15 @@ impl ServiceGuard {
     ) {
         // Under the name of the import, the pods see such a client as an east-west gateway. Both
         // names share the port of the gateways, so a failover under its own name must not use that.
-        let mut as_gateway = Verdict::Denied;
-        if !service.has_failover_slice
-            && let Some(gateway) = SpiffeId::gateway(own)
-        {
-            as_gateway = check.decide(own, Some(&gateway), None);
-        }
+        let gateway = SpiffeId::gateway(own);
+        let may_pass_as_gateway = !service.has_failover_slice && gateway.is_some();
 
         let mut is_undecided = false;
-        let addresses = ranges_where(check.address_blocks(), |address| {
-            let verdict = check.decide(own, None, Some(address)).max(as_gateway);
+        let addresses = ranges_where(&check.address_blocks(), |address| {
+            let mut verdict = check.decide(own, None, Some(address));
+            if may_pass_as_gateway && !check.is_hidden_by_gateway(address) {
+                verdict = verdict.max(check.decide(own, gateway.as_ref(), Some(address)));
+            }
             is_undecided |= verdict == Verdict::Depends;
             verdict == Verdict::Allowed
         });
@@ -221,12 +228,25 @@ impl ServiceGuard {
             ));
         }
 
-        if !is_complete(&addresses) {
-            filter.require(ClientSet {
-                addresses,
-                ..ClientSet::default()
-            });
-        }
+        require_addresses(filter, addresses);
+    }
+}
+
+/// Denies the clients that would avoid a check of the local pods behind an east-west gateway.
+fn require_hidden_clients(filter: &mut PodFilter, check: &PodCheck, own: &TrustDomain) {
+    let addresses = ranges_where(&check.address_blocks(), |address| {
+        !check.is_hidden_by_gateway(address)
+            || check.decide(own, None, Some(address)) == Verdict::Allowed
+    });
+    require_addresses(filter, addresses);
+}
+
+fn require_addresses(filter: &mut PodFilter, addresses: Vec<RangeInclusive<IpAddr>>) {
+    if !is_complete(&addresses) {
+        filter.require(ClientSet {
+            addresses,
+            ..ClientSet::default()
+        });
     }
 }
 

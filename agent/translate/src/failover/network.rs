@@ -12,9 +12,9 @@ use agent_objects::{
 };
 use federation_model::Namespace;
 
-use super::addresses::ranges_where;
 use super::services::PodClass;
 use crate::ingress::NamespaceLabels;
+use agent_policy::ranges_where;
 
 pub(super) type PodFilter = ClientFilter<Arc<PodGroup>>;
 type PodSet = ClientSet<Arc<PodGroup>>;

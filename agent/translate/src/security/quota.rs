@@ -160,7 +160,10 @@ impl Sizes {
         if all.root.contains(namespace) {
             return Self(Default::default());
         }
-        let rules = |policy: &AuthorizationPolicy| size(serde_json::to_vec(&policy.rules));
+        // Otherwise, the pods of a denied namespace could make a policy deny all clients.
+        let rules = |policy: &AuthorizationPolicy| {
+            size(serde_json::to_vec(&policy.rules_without_pod_addresses()))
+        };
         // Envoy gets a copy of the JWKS for each issuer.
         let keys = |url: String| {
             all.jwks

@@ -231,6 +231,7 @@ fn decode(
         for Condition {
             attribute,
             is_negated,
+            ..
         } in from.iter_mut().chain(to).flatten().chain(when)
         {
             if let Attribute::Identity(clients) = attribute {

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
+use agent_ir::Clusterset;
 use agent_ir::memo::{Derived, KeySet, Memo};
 use agent_ir::{Exports, ForwardedExports, Workload, Workloads, WorkloadsByKey};
 use agent_policy::{ExportScopes, NamespaceTargets};
@@ -20,8 +21,9 @@ type ByNamespace = BTreeMap<Namespace, Arc<ForwardedExports>>;
 #[derive(Debug, Default)]
 pub(crate) struct ForwardedExportTable {
     scopes: Derived<Exports, ServicePortId, ExportScope>,
+    udp_ports: Derived<Exports, ServicePortId>,
     gateways: Derived<WorkloadsByKey, IpAddr>,
-    by_namespace: Memo<(Scopes, KeySet<IpAddr>, Targets), ByNamespace>,
+    by_namespace: Memo<(Scopes, KeySet<ServicePortId>, KeySet<IpAddr>, Targets), ByNamespace>,
 }
 
 impl ForwardedExportTable {
@@ -29,14 +31,17 @@ impl ForwardedExportTable {
     /// its place in the Service, so it must not accept the export before or after.
     pub(crate) fn update(
         &mut self,
-        exports: &Exports,
+        clusterset: &Clusterset,
         workloads: &Workloads,
         targets: &Targets,
         settings: &MeshSettings,
     ) -> Arc<ByNamespace> {
-        let scopes = self
-            .scopes
-            .update(exports, |id, export| [(id.clone(), export.scope.clone())]);
+        let scopes = self.scopes.update(&clusterset.exports, |id, export| {
+            [(id.clone(), export.scope.clone())]
+        });
+        let udp_ports = self
+            .udp_ports
+            .update(&clusterset.udp_exports, |id, _| [(id.clone(), ())]);
         let gateways = self.gateways.update(workloads.by_key(), |_, pod| {
             let addresses = if is_gateway(pod, settings) {
                 pod.addresses.clone()
@@ -46,19 +51,34 @@ impl ForwardedExportTable {
             addresses.into_iter().map(|address| (address, ()))
         });
 
-        let input = (scopes, gateways, Arc::clone(targets));
-        self.by_namespace.get(input, |(scopes, gateways, targets)| {
-            by_namespace(scopes, &gateways.keys().copied().collect(), targets)
-        })
+        let input = (scopes, udp_ports, gateways, Arc::clone(targets));
+        self.by_namespace
+            .get(input, |(scopes, udp_ports, gateways, targets)| {
+                by_namespace(
+                    scopes,
+                    udp_ports,
+                    &gateways.keys().copied().collect(),
+                    targets,
+                )
+            })
     }
 }
 
-fn by_namespace(scopes: &Scopes, gateways: &BTreeSet<IpAddr>, targets: &Targets) -> ByNamespace {
+/// The pods behind a UDP export need the addresses of the gateways too, to admit their datagrams.
+fn by_namespace(
+    scopes: &Scopes,
+    udp_ports: &KeySet<ServicePortId>,
+    gateways: &BTreeSet<IpAddr>,
+    targets: &Targets,
+) -> ByNamespace {
     if gateways.is_empty() {
         return BTreeMap::new();
     }
 
     let mut by_namespace: BTreeMap<&Namespace, ExportScopes> = BTreeMap::new();
+    for id in udp_ports.keys() {
+        by_namespace.entry(&id.service.namespace).or_default();
+    }
     for (id, scope) in scopes {
         let namespace = &id.service.namespace;
         if is_forwarded(&id.service, targets.get(namespace)) {

@@ -202,6 +202,13 @@ impl Context<'_> {
                 .filter_map(|pod| Some((pod.network.as_ref()?.uid.clone(), Arc::clone(pod))))
                 .collect(),
             behavior,
+            services: self
+                .mesh
+                .service_waypoints
+                .group(|id| id.namespace.cmp(namespace))
+                .filter(|(_, named)| *named == name)
+                .map(|(id, _)| id.clone())
+                .collect(),
             routed: BTreeMap::new(),
             equals,
         })

@@ -1,10 +1,9 @@
 //! Shares inbound listeners between pods with the same settings.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, LazyLock};
 
-use agent_data_plane::sidecars::PortSet;
 use agent_ir::memo::Cache;
 use agent_ir::{Proxy, Workload};
 use agent_policy::HttpSettings;
@@ -43,10 +42,7 @@ impl InboundBuilder {
         has_late_chains: &mut bool,
         snapshot: &mut Snapshot,
     ) {
-        let (mtls_required, mut protocols) = match pod {
-            Some(pod) => (pod.mtls_required.clone(), pod.protocols.clone()),
-            None => (PortSet::all(), BTreeMap::new()),
-        };
+        let mut protocols = pod.map(|pod| pod.protocols.clone()).unwrap_or_default();
 
         let mut forwards = Forwards {
             to_client: node.keeps_client_address,
@@ -103,14 +99,16 @@ impl InboundBuilder {
             );
         }
 
-        let key = (
-            mtls_required,
+        let checks = proxy.checks();
+        let key = ListenerInput {
+            mtls_required: checks.mtls_required,
+            http_required: checks.http_required,
             protocols,
-            has_late_chains.then_some(late),
+            late: has_late_chains.then_some(late),
             grpc_web,
             forwards,
-            ipv6,
-        );
+            has_ipv6: ipv6,
+        };
 
         let listener = self.0.get(settings, key, |input| {
             [(

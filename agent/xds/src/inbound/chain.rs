@@ -5,6 +5,9 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Chain {
     MtlsHttp,
+    /// Like `MtlsHttp`, without `x-forwarded-client-cert`. Where the client chooses the protocol, it
+    /// could send that header in a connection that is not detected as HTTP.
+    MtlsDetected,
     MtlsTcp,
     PlainHttp,
     PlainTcp,
@@ -19,8 +22,9 @@ pub(super) enum Chain {
 }
 
 impl Chain {
-    pub(super) const USUAL: [Self; 4] = [
+    pub(super) const USUAL: [Self; 5] = [
         Self::MtlsHttp,
+        Self::MtlsDetected,
         Self::MtlsTcp,
         Self::PlainHttp,
         Self::PlainTcp,
@@ -31,6 +35,7 @@ impl Chain {
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::MtlsHttp => "mtls_http",
+            Self::MtlsDetected => "mtls_detected",
             Self::MtlsTcp => "mtls_tcp",
             Self::PlainHttp => "plain_http",
             Self::PlainTcp => "plain_tcp",
@@ -44,7 +49,11 @@ impl Chain {
     pub(super) fn is_mtls(self) -> bool {
         matches!(
             self,
-            Self::MtlsHttp | Self::MtlsTcp | Self::MtlsLate | Self::MtlsGrpcWeb
+            Self::MtlsHttp
+                | Self::MtlsDetected
+                | Self::MtlsTcp
+                | Self::MtlsLate
+                | Self::MtlsGrpcWeb
         )
     }
 }

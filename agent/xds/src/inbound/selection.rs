@@ -1,9 +1,9 @@
 //! Selects the filter chain of a connection to a pod. The declared protocol of the port decides
-//! whether the filters for HTTP run, and what the client sends or announces only on other ports.
+//! whether the filters for HTTP run. On other ports, what the client sends or announces decides,
+//! unless a policy requires HTTP.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use agent_data_plane::sidecars::PortSet;
 use agent_data_plane::{HTTP_ALPN, SNI_PREFIX};
 use agent_envoy_api::envoy::extensions::matching::common_inputs::network::v3::{
     ApplicationProtocolInput, DestinationPortInput, ServerNameInput, TransportProtocolInput,
@@ -11,7 +11,7 @@ use agent_envoy_api::envoy::extensions::matching::common_inputs::network::v3::{
 use agent_envoy_api::xds::r#type::matcher::v3::Matcher;
 use federation_model::AppProtocol;
 
-use super::Chain;
+use super::{Chain, ListenerInput};
 use crate::common::listener::REFUSED;
 use crate::common::matcher::{
     HTTP_DETECTED, OnMatch, by_protocol, chain, exact, nested, prefixes, tree,
@@ -25,27 +25,39 @@ const HTTP_OFFERED: [&str; 3] = ["h2", "http/1.1", HTTP_ALPN];
 struct Port {
     app: AppProtocol,
     requires_mtls: bool,
+    requires_http: bool,
     has_late_detection: bool,
     is_grpc_web: bool,
 }
 
-pub(super) fn matcher(
-    required: &PortSet,
-    protocols: &BTreeMap<u16, AppProtocol>,
-    late: &BTreeSet<u16>,
-    grpc_web: &BTreeSet<u16>,
-) -> Matcher {
-    let ports: BTreeSet<u16> = protocols
+impl Port {
+    fn new(input: &ListenerInput, number: u16) -> Self {
+        let app = input.protocols.get(&number).copied();
+        Self {
+            app: app.unwrap_or(AppProtocol::Undeclared),
+            requires_mtls: input.mtls_required.contains(number),
+            requires_http: input.http_required.contains(number),
+            has_late_detection: input.late.as_ref().is_some_and(|it| it.contains(&number)),
+            is_grpc_web: input.grpc_web.contains(&number),
+        }
+    }
+}
+
+pub(super) fn matcher(input: &ListenerInput) -> Matcher {
+    let ports: BTreeSet<u16> = input
+        .protocols
         .keys()
-        .chain(&required.exceptions)
-        .chain(late)
+        .chain(&input.mtls_required.exceptions)
+        .chain(&input.http_required.exceptions)
+        .chain(input.late.iter().flatten())
         .copied()
         .collect();
 
     let by_port = |select: fn(Port) -> OnMatch| {
         let others = select(Port {
             app: AppProtocol::Undeclared,
-            requires_mtls: required.by_default,
+            requires_mtls: input.mtls_required.by_default,
+            requires_http: input.http_required.by_default,
             has_late_detection: false,
             is_grpc_web: false,
         });
@@ -54,20 +66,7 @@ pub(super) fn matcher(
             return others;
         }
 
-        let port = |number: &u16| {
-            let port = Port {
-                app: protocols
-                    .get(number)
-                    .copied()
-                    .unwrap_or(AppProtocol::Undeclared),
-                requires_mtls: required.contains(*number),
-                has_late_detection: late.contains(number),
-                is_grpc_web: grpc_web.contains(number),
-            };
-
-            (number.to_string(), select(port))
-        };
-
+        let port = |number: &u16| (number.to_string(), select(Port::new(input, *number)));
         nested(tree(
             &DestinationPortInput {},
             exact(ports.iter().map(port)),
@@ -82,6 +81,7 @@ pub(super) fn matcher(
 fn with_mtls(
     Port {
         app,
+        requires_http,
         has_late_detection,
         is_grpc_web,
         ..
@@ -95,8 +95,10 @@ fn with_mtls(
         _ if is_grpc_web => chain(Chain::MtlsGrpcWeb.name()),
         AppProtocol::Http | AppProtocol::Http2 => http,
         AppProtocol::Tcp => tcp,
+        AppProtocol::Undeclared if requires_http => http,
         AppProtocol::Undeclared => {
-            let offered = HTTP_OFFERED.map(|protocol| (format!("'{protocol}'"), http.clone()));
+            let detected = chain(Chain::MtlsDetected.name());
+            let offered = HTTP_OFFERED.map(|protocol| (format!("'{protocol}'"), detected.clone()));
             let others = if has_late_detection { late } else { tcp };
             nested(tree(
                 &ApplicationProtocolInput {},
@@ -111,6 +113,7 @@ fn without_mtls(
     Port {
         app,
         requires_mtls,
+        requires_http,
         has_late_detection,
         is_grpc_web,
     }: Port,
@@ -124,11 +127,16 @@ fn without_mtls(
         _ if is_grpc_web => chain(Chain::PlainGrpcWeb.name()),
         AppProtocol::Tcp => return tcp,
         AppProtocol::Http | AppProtocol::Http2 => http,
+        AppProtocol::Undeclared if requires_http => http,
         AppProtocol::Undeclared if has_late_detection => {
             nested(by_protocol(&HTTP_DETECTED, http, late))
         }
         AppProtocol::Undeclared => nested(by_protocol(&HTTP_DETECTED, http, tcp.clone())),
     };
+
+    if requires_http {
+        return plaintext;
+    }
 
     // The application terminates its own TLS.
     nested(tree(

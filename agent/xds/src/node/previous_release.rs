@@ -52,6 +52,7 @@ fn check_nodes_of_pods(recorded: &str) {
                 meta,
                 has_telemetry,
                 keeps_client_address: false,
+                scrape_targets: Vec::new(),
             };
             assert_eq!(parse_node(&nodes[group][role]), expected, "{role} {group}");
         }
@@ -94,7 +95,8 @@ fn standalone_envoy_keeps_its_node_metadata() {
             version: None,
             meta,
             has_telemetry: false,
-            keeps_client_address: false
+            keeps_client_address: false,
+            scrape_targets: Vec::new(),
         }
     );
 }

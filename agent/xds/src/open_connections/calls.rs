@@ -17,7 +17,7 @@ const ACTIVE_SEPARATOR: char = '@';
 /// Precedes the names of local services and pods.
 const LOCAL: &str = "local/";
 /// The gauge of open requests, which also counts the connections of TCP proxies.
-const OPEN_CALLS: &str = ".upstream_rq_active";
+pub(super) const OPEN_CALLS: &str = ".upstream_rq_active";
 
 /// A port of a local or an imported service.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -142,3 +142,25 @@ impl OpenConnection {
         self.chain.starts_with(crate::ingress::MESH_CHAIN)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use agent_envoy_api::io::prometheus::client::{Gauge, Metric};
+
+    use super::super::calls::OPEN_CALLS;
+    use super::*;
+
+    #[test]
+    fn report_without_its_own_call_to_the_agent_hides_calls() {
+        let own_call = MetricFamily {
+            name: Some(format!("cluster.agent{OPEN_CALLS}").into()),
+            metric: vec![Metric {
+                gauge: Some(Gauge { value: Some(1.0) }),
+                ..Metric::default()
+            }],
+        };
+
+        assert!(!Report::new(&[own_call]).hides_calls);
+        assert!(Report::new(&[]).hides_calls);
+    }
+}

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use agent_data_plane::sidecars::range_of;
 use agent_envoy_api::envoy::config::cluster::v3::Cluster;
 use agent_ir::memo::Memo;
 use agent_ir::{BackendId, Backends, Endpoint, Ir, PortEndpoints};
@@ -25,18 +26,6 @@ const MAX_CLUSTERS: usize = 10_000;
 
 /// Ranges with their prefix lengths.
 pub(super) type PodRanges = BTreeSet<(IpAddr, u32)>;
-
-/// The range around the address of a pod. The set of ranges changes only when a node gets its first
-/// pod with a sidecar, so that sidecars rarely need a new listener.
-pub(super) fn range_of(pod: IpAddr) -> (IpAddr, u32) {
-    match pod {
-        IpAddr::V4(address) => (IpAddr::from((address.to_bits() & !0xff).to_be_bytes()), 24),
-        IpAddr::V6(address) => (
-            IpAddr::from((address.to_bits() & !0xffff).to_be_bytes()),
-            112,
-        ),
-    }
-}
 
 /// The addresses that a sidecar has connected to.
 #[derive(Debug, Default)]

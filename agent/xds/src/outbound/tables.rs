@@ -4,12 +4,13 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use agent_data_plane::sidecars::range_of;
 use agent_ir::memo::{Derived, KeySet, Memo};
 use agent_ir::{Backend, BackendId, Backends, Ir, WorkloadsByAddress};
 use agent_policy::TcpTimeouts;
 use federation_model::SharedMap;
 
-use super::pod_destinations::{PodRanges, range_of};
+use super::pod_destinations::PodRanges;
 use super::timeouts::{self, Timeouts};
 
 type RangeSet = KeySet<(IpAddr, u32)>;

@@ -1,6 +1,9 @@
 //! Conditions of policies, as Envoy checks them. `agent/policy/src/access/evaluate.rs` evaluates the
 //! same rules without Envoy.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
 use agent_envoy_api::envoy::config::core::v3::CidrRange;
 use agent_envoy_api::envoy::config::rbac::v3 as rbac;
 use agent_envoy_api::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
@@ -10,11 +13,12 @@ use agent_policy::{
     Glob, IpRange, MatchEffect, SecurityBehavior, glob_regex, path_condition,
 };
 use federation_model::TrustDomain;
+use ipnet::IpNet;
 use rbac::permission::Rule;
 use rbac::principal::Identifier;
 
 use super::certificate::without_identity;
-use super::identity::{behind_gateway, gateway, identity};
+use super::identity::{any_identity, behind_gateway, gateway, identity};
 use super::jwt;
 use super::logic::{
     all_clients, all_requests, not, one_client, one_request, permission, policy, principal,
@@ -94,9 +98,17 @@ impl RuleEncoder<'_> {
         for Condition {
             attribute,
             is_negated,
+            pod_addresses,
         } in conditions
         {
-            match self.values(attribute, self.effect.of_values(*is_negated)) {
+            let part = match self.values(attribute, self.effect.of_values(*is_negated)) {
+                Part::Client(client) if !pod_addresses.is_empty() => {
+                    Part::Client(one_client(vec![client, self.named_pods(pod_addresses)]))
+                }
+                part => part,
+            };
+
+            match part {
                 Part::Client(client) if *is_negated => parts.clients.push(not(client)),
                 Part::Client(client) => parts.clients.push(client),
                 Part::Request(request) if *is_negated => {
@@ -166,6 +178,13 @@ impl RuleEncoder<'_> {
         all_clients(conditions)
     }
 
+    /// The clients at these addresses that have no identity of their own.
+    fn named_pods(self, addresses: &BTreeSet<IpAddr>) -> rbac::Principal {
+        let is_unnamed = one_client(vec![not(any_identity()), gateway(self.own.as_str())]);
+        let blocks = addresses.iter().map(|address| IpNet::from(*address));
+        all_clients(vec![is_unnamed, peers_in(blocks)])
+    }
+
     fn host(self, host: &Glob, effect: MatchEffect) -> HeaderMatchSpecifier {
         // Istio compares the port too. A client could then avoid a rule that denies, because routes
         // ignore the port.
@@ -212,6 +231,12 @@ impl RuleEncoder<'_> {
             one_client(vec![in_range, hidden])
         }
     }
+}
+
+/// Connections from these blocks of addresses.
+pub(super) fn peers_in(blocks: impl Iterator<Item = IpNet>) -> rbac::Principal {
+    let ranges = blocks.map(|block| Identifier::DirectRemoteIp(range(&IpRange(block))));
+    one_client(ranges.map(principal).collect())
 }
 
 /// Requests with an ambiguous path.

@@ -18,10 +18,7 @@ fn rule(
 ) -> Policy {
     let own = "east.lab".parse().unwrap();
     let rule = AuthorizationRule {
-        when: vec![Condition {
-            attribute,
-            is_negated,
-        }],
+        when: vec![Condition::new(attribute, is_negated)],
         ..AuthorizationRule::default()
     };
 

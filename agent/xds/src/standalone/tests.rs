@@ -275,6 +275,7 @@ pub(crate) fn cluster(port: &PortEndpoints) -> Cluster {
         version: None,
         has_telemetry: false,
         keeps_client_address: false,
+        scrape_targets: Vec::new(),
         meta: NodeMeta::default(),
     };
 
@@ -373,6 +374,7 @@ fn resources_depend_on_node_settings() {
                 version: None,
                 has_telemetry: false,
                 keeps_client_address: false,
+                scrape_targets: Vec::new(),
                 meta,
             },
         );
@@ -419,6 +421,7 @@ fn equal_configurations_have_equal_versions() {
         version: None,
         has_telemetry: false,
         keeps_client_address: false,
+        scrape_targets: Vec::new(),
         meta: NodeMeta {
             inbound: vec![inbound("shop")],
             ..NodeMeta::default()
@@ -470,7 +473,7 @@ proptest::proptest! {
         bind_vips: bool,
     ) {
         let outbound = Some("127.0.0.1:15001".parse().unwrap());
-        let node = NodeInfo { id: "a".to_owned(), version: None, has_telemetry: false, keeps_client_address: false, meta: NodeMeta { outbound, bind_vips, ..NodeMeta::default() } };
+        let node = NodeInfo { id: "a".to_owned(), version: None, has_telemetry: false, keeps_client_address: false, scrape_targets: Vec::new(), meta: NodeMeta { outbound, bind_vips, ..NodeMeta::default() } };
         let mut encoder = Encoder::default();
         let mut config = config();
         for (kind, port) in steps {

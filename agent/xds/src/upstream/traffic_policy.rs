@@ -121,8 +121,6 @@ fn outlier_detection(
     path: Path,
 ) -> OutlierDetection {
     let default = default_outlier_detection();
-    // A failover between clusters depends on the ejection of unreachable endpoints.
-    let combines_local_errors = backend.behavior.combines_local_errors && !backend.spans_clusters;
     let keeps_ejection_limit = backend.behavior.keeps_ejection_limit && !backend.spans_clusters;
 
     let deprecated_errors = if backend.behavior.ignores_consecutive_errors {
@@ -134,6 +132,14 @@ fn outlier_detection(
     let errors =
         |count: Option<u32>| count.filter(|count| *count > 0 && !path.has_gateway_target());
     let enforcing = |count: Option<u32>| Some(if errors(count).is_some() { 100 } else { 0 });
+
+    // In a separate count, each request that gets a connection resets the count, so timeouts would
+    // eject no endpoint. Without a threshold for errors, a failover needs that separate count.
+    let counts_errors =
+        errors(outliers.server_errors).is_some() || errors(gateway_errors).is_some();
+    let combines_local_errors =
+        counts_errors || (backend.behavior.combines_local_errors && !backend.spans_clusters);
+
     OutlierDetection {
         consecutive_5xx: errors(outliers.server_errors),
         enforcing_consecutive_5xx: enforcing(outliers.server_errors),

@@ -67,7 +67,7 @@ pub(super) fn chain(routed: Routed<'_>) -> FilterChain {
     let mut filters = peers::network_filters();
     filters.extend([
         filter_state::client_address(),
-        filter_state::set(&name_client_upstream(routed)),
+        filter_state::set(&name_client_upstream()),
         listener::filter(
             "envoy.filters.network.http_connection_manager",
             &manager(routed),
@@ -80,12 +80,9 @@ pub(super) fn chain(routed: Routed<'_>) -> FilterChain {
 /// Writes the address and the identity of the client into the ALPN list of upstream connections.
 /// TLS authenticates that list, and Envoy has a connection pool for each list, so two clients never
 /// share a connection.
-fn name_client_upstream(routed: Routed<'_>) -> Config {
+fn name_client_upstream() -> Config {
     let client = format!("{CLIENT_ALPN}%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT% {PEER}");
-    let protocols = match routed {
-        Routed::AnyPort => format!("{HTTP_ALPN},{client}"),
-        Routed::Port(_) => format!("{HTTP_ALPN},{HTTP_POOL_ALPN},{OWN_IDENTITY_ALPN},{client}"),
-    };
+    let protocols = format!("{HTTP_ALPN},{HTTP_POOL_ALPN},{OWN_IDENTITY_ALPN},{client}");
 
     Config {
         on_downstream_tls_handshake: vec![filter_state::value(ALPN, ALPN, &protocols)],

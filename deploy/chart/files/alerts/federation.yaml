@@ -67,7 +67,7 @@ groups:
   - name: isthmus-certificates
     rules:
       - alert: IsthmusAuthorityEnding
-        # Servers and agents extend their CAs, so this means a disconnected cluster, or one with release 0.3.
+        # Servers and agents extend their CAs, so this means a disconnected cluster.
         expr: |
           min by (cluster) (isthmus_cluster_authority_remaining_seconds) < 48 * 3600
           or min by (certificate) (isthmus_certificate_remaining_seconds{certificate="clusterset_authority"}) < 48 * 3600

@@ -25,7 +25,7 @@ groups:
           runbook: docs/runbooks/gateway-saturated.md
 
       - alert: IsthmusGatewayFull
-        expr: increase(isthmus_gateway_refused_total{reason=~"too_many_connections|relay_limit"}[5m]) > 0
+        expr: increase(isthmus_gateway_refused_total{reason=~"too_many_connections|relay_limit|no_source_port|too_many_files"}[5m]) > 0
         labels: {severity: critical}
         annotations:
           summary: Gateway {{ $labels.instance }} refuses connections

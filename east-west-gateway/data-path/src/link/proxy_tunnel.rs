@@ -2,7 +2,7 @@
 //! end sends one before both have finished.
 //!
 //! A gateway that forwards the TLS sends [`END_MARK`] instead. One that terminates it sends only
-//! `close_notify`, because its peer can be of a release before 0.3.
+//! `close_notify`, which tells its peer the same.
 
 use std::io;
 use std::os::fd::AsFd;

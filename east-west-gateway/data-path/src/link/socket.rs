@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use super::counters::Meter;
 use super::{LastEvent, PeerPath, ProxyTunnel, TcpCounters};
+use crate::copy::Close;
 
 /// Maximum number of unsent bytes of a session in the kernel. Above that queue, its connections and
 /// PINGs take turns.
@@ -73,6 +74,11 @@ impl LinkSocket {
     pub fn reset(&mut self) {
         self.forget_tunnel();
         crate::copy::reset(&self.stream);
+    }
+
+    /// Sets what the drop sends, after the tunnel of an HTTP proxy has ended.
+    pub fn set_close(&self, close: Close) {
+        close.set(&self.stream);
     }
 
     /// Sets the options of a session, which also works without them.

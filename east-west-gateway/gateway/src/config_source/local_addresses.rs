@@ -46,7 +46,7 @@ async fn subscribe(proxy: &ProxyState, channel: AgentChannel) {
 
     loop {
         match receive(proxy, &mut agent).await {
-            // The agent reads files, or is of a release before 0.4. It would never list a new pod.
+            // The agent reads files, so it would never list a new pod.
             Err(status) if status.code() == Code::Unimplemented => {
                 replace(proxy, None);
                 set_outdated(proxy, false);

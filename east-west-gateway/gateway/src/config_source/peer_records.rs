@@ -14,15 +14,13 @@ use futures::stream::{self, StreamExt};
 use rand::seq::IteratorRandom;
 use tokio::time::{sleep, timeout};
 use tokio_stream::StreamMap;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use crate::probe::records::{self, RecordHash};
 use crate::probe::{RemoteGateway, ping};
 use crate::proxy_state::ProxyState;
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// The same after a gateway of release 0.3 has answered.
-const UNSUPPORTED_DELAY: Duration = Duration::from_secs(30);
 /// Timeout of one request. The other agent holds it for up to 5 s.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// Minimum time between two requests on a connection, whatever the other cluster does.
@@ -36,11 +34,8 @@ pub(super) async fn follow(proxy: Arc<ProxyState>, channel: AgentChannel) {
     proxy.records.set_agent(agent.clone());
 
     loop {
-        match fetch_wanted(&proxy, agent.clone()).await {
-            // The agent is of a release before 0.4.
-            Err(status) if status.code() == Code::Unimplemented => return,
-            Err(status) => tracing::debug!(%status, "cannot watch which records the agent needs"),
-            Ok(()) => {}
+        if let Err(status) = fetch_wanted(&proxy, agent.clone()).await {
+            tracing::debug!(%status, "cannot watch which records the agent needs");
         }
         sleep(RETRY_DELAY).await;
     }
@@ -81,16 +76,11 @@ async fn fetch_repeatedly(proxy: &ProxyState, cluster: ClusterId, mut agent: Age
     let mut known = RecordHash::default();
 
     loop {
-        let mut delay = RETRY_DELAY;
         if let Some((peer, domain)) = reachable_gateway(proxy, &cluster) {
             let Err(error) = fetch(proxy, &peer, &domain, &mut agent, &mut known).await;
             tracing::debug!(%cluster, %error, "the connection for records has ended");
-
-            if error.kind() == io::ErrorKind::Unsupported {
-                delay = UNSUPPORTED_DELAY;
-            }
         }
-        sleep(delay).await;
+        sleep(RETRY_DELAY).await;
     }
 }
 

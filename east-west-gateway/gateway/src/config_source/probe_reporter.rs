@@ -90,7 +90,7 @@ impl ProbeReporter {
             clusters,
         };
 
-        // An agent before 0.3 does not support this call. That must not affect the session.
+        // A failure of this call must not affect the session.
         match timeout(CALL_TIMEOUT, agent.probed(request)).await {
             Ok(Ok(response)) => {
                 let used = response

@@ -286,15 +286,14 @@ async fn open(
         expect,
     };
 
-    let opened = proxy
+    let Opened { stream, server } = proxy
         .peers
         .pool(&peer_of(target))
         .open(mtls, &request)
         .await?;
 
-    Ok(match opened {
-        Opened::Stream(Ok(stream), server) => Some((Link::gateway(stream), Some(server))),
-        // Gateways of releases before 0.3 do not forward datagrams.
-        Opened::Stream(Err(_), _) | Opened::Single(..) => None,
+    Ok(match stream {
+        Ok(stream) => Some((Link::gateway(stream), Some(server))),
+        Err(_) => None,
     })
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use agent_data_plane::{ServicePortId, Target};
 use east_west_gateway_data_path::detect::detect_http;
 use east_west_gateway_data_path::health::HealthKey;
+use east_west_gateway_data_path::link::PeerStream;
 use east_west_gateway_data_path::standard_metrics::{Reporter, SeriesKey};
 use east_west_gateway_route::health::Failure;
 use east_west_gateway_route::pick::{self, Choice, MAX_ATTEMPTS};
@@ -22,7 +23,7 @@ use crate::access_log::LoggedConnection;
 use crate::listen::Accepted;
 use crate::metrics::{Direction, Mode};
 use crate::proxy_state::ProxyState;
-use crate::relay;
+use crate::relay::{self, Close};
 use crate::tls::preamble::{self, ConnectReply};
 use crate::tracker::{CloseReason, ConnectionKind, TrackedConnection};
 use crate::transport::Transport;
@@ -106,6 +107,9 @@ pub(super) async fn handle(proxy: Arc<ProxyState>, accepted: Accepted, port: Ser
         stream: mut client,
         client: address,
     } = accepted;
+    // A reset shows the client that the connection failed, instead of an empty response.
+    relay::reset(&client);
+
     let admitted = clients::admit(
         &proxy,
         &proxy.egress_permits,
@@ -125,7 +129,7 @@ pub(super) async fn handle(proxy: Arc<ProxyState>, accepted: Accepted, port: Ser
         Ok(permit) => permit,
         Err(reason) => {
             proxy.record_refusal(&local.log, reason);
-            return relay::reset(&client);
+            return;
         }
     };
 
@@ -146,9 +150,6 @@ pub(super) async fn handle(proxy: Arc<ProxyState>, accepted: Accepted, port: Ser
             }
 
             tracing::debug!(service = %port.service, port = port.port, reason = reason.label(), "outbound connection refused");
-
-            // A reset shows the client that the connection failed, instead of an empty response.
-            relay::reset(&client);
         }
     }
 }
@@ -329,25 +330,25 @@ async fn relay_data(
                 &bytes,
                 limits,
                 tracked,
-                relay::reset_both,
+                relay::close_both,
             )
             .await
         }
         Upstream::Remote(mut server, _) => {
-            relay::relay(client, &mut server, &bytes, limits, tracked, |client, _| {
-                relay::reset(client)
-            })
-            .await
+            relay::relay(client, &mut *server, &bytes, limits, tracked, close_remote).await
         }
         Upstream::Tunnelled(Ok(mut server), _) => {
-            relay::relay(client, &mut server, &bytes, limits, tracked, |client, _| {
-                relay::reset(client)
-            })
-            .await
+            let set_close = |close: Close, client: &_, _stream: &_| close.set(client);
+            relay::relay(client, &mut server, &bytes, limits, tracked, set_close).await
         }
         // Such an upstream has not accepted the connection.
         Upstream::Tunnelled(Err(_), _) => return,
     };
 
     proxy.record_close(&tracked.log, &outcome);
+}
+
+fn close_remote(close: Close, client: &TcpStream, server: &PeerStream) {
+    close.set(client);
+    server.get_ref().0.get_ref().set_close(close);
 }

@@ -73,6 +73,9 @@ pub(crate) async fn connect_first<'a, U, F: Future<Output = Result<U, DialError>
         DialOutcome::Slow => record_failure(proxy, target, Failure::Slow),
         DialOutcome::Failed(error) => {
             proxy.metrics.dial_failures.inc();
+            if let Some(reason) = error.reached_limit() {
+                proxy.metrics.reached_limits.record(reason);
+            }
 
             match (&error, error.failure()) {
                 // The gateway accepted the connection, so its other services can still work. The
@@ -161,17 +164,10 @@ pub(super) async fn dial_target(
         && let Some(mut request) = ConnectRequest::of_sni(sni, Transport::Tcp, client)
     {
         request.workload = client.and_then(|client| proxy.client_workload(client));
-        return Ok(
-            match proxy
-                .peers
-                .pool(&peer_of(target))
-                .open(mtls, &request)
-                .await?
-            {
-                Opened::Stream(stream, server) => Upstream::Tunnelled(stream, server),
-                Opened::Single(stream, server) => Upstream::Remote(stream, server),
-            },
-        );
+
+        let pool = proxy.peers.pool(&peer_of(target));
+        let Opened { stream, server } = pool.open(mtls, &request).await?;
+        return Ok(Upstream::Tunnelled(stream, server));
     }
 
     let path = path_to(proxy, target);

@@ -31,7 +31,7 @@ use crate::forwarded::{ForwardGuard, Purpose};
 use crate::metrics::{Direction, Mode};
 use crate::probe::ping;
 use crate::proxy_state::ProxyState;
-use crate::relay::RelayOutcome;
+use crate::relay::{Close, RelayOutcome};
 use crate::reverse::copy::Side;
 use crate::tls::{InboundConnection, RequestedAccess, preamble};
 use crate::tracker::{CloseReason, ConnectionKind, EndpointRecorder, TrackedConnection};
@@ -175,6 +175,7 @@ pub(super) async fn terminate(
 
     let (mut client, mut server) = preamble::send_reply(client, server).await?;
     let Terminated { call, tracked, .. } = &mut terminated;
+    client.get_ref().0.get_ref().set_close(Close::Reset);
 
     let outcome = if is_http_pool {
         let count_refusal = |reason: &RefusalReason| proxy.metrics.connection_refused(*reason);
@@ -185,18 +186,24 @@ pub(super) async fn terminate(
         };
 
         let mut server = HttpUpstream::new(server, &connect, &call.endpoint);
-        call.relay(proxy, tracked, &mut client, &mut server, |server| {
-            server.reset()
+        call.relay(proxy, tracked, &mut client, &mut server, |close, server| {
+            server.set_close(close)
         })
         .await
     } else {
-        call.relay(proxy, tracked, &mut client, &mut server, relay::reset)
+        call.relay(proxy, tracked, &mut client, &mut server, Close::set)
             .await
     };
 
-    // Some clients take a FIN without `close_notify` for the end of the response.
-    if matches!(outcome, RelayOutcome::Closed(CloseReason::Drained)) {
-        client.get_mut().0.get_mut().reset();
+    // A reset would discard a response that is still on a long link: the last one before the
+    // gateway stops, or an early one of an application that has not read the request.
+    let socket = client.get_mut().0.get_mut();
+    match outcome {
+        RelayOutcome::Finished | RelayOutcome::Closed(CloseReason::Draining) => {
+            socket.set_close(Close::Orderly);
+        }
+        RelayOutcome::Failed(_) if is_http_pool => socket.set_close(Close::Orderly),
+        _ => socket.reset(),
     }
 
     Ok(())
@@ -296,7 +303,7 @@ impl Terminated {
                 &mut self.tracked,
                 &mut client,
                 &mut server,
-                relay::reset,
+                Close::set,
             )
             .await;
     }
@@ -366,7 +373,7 @@ impl Call {
         tracked: &mut TrackedConnection,
         client: &mut (impl AsyncRead + AsyncWrite + Unpin),
         server: &mut S,
-        reset: impl Fn(&S),
+        set_close: impl Fn(Close, &S),
     ) -> RelayOutcome {
         let bytes = proxy.metrics.bytes(Direction::Ingress);
         let _open = proxy
@@ -374,9 +381,16 @@ impl Call {
             .connection_opened(Direction::Ingress, Mode::Terminate);
         tracked.counted = proxy.count(|| self.series());
 
-        let reset = |_client: &_, server: &_| reset(server);
-        let outcome =
-            relay::relay(client, server, &bytes, &proxy.relay_limits, tracked, reset).await;
+        let set_close = |close, _client: &_, server: &_| set_close(close, server);
+        let outcome = relay::relay(
+            client,
+            server,
+            &bytes,
+            &proxy.relay_limits,
+            tracked,
+            set_close,
+        )
+        .await;
         proxy.record_close(&self.log, &outcome);
 
         let Self { target, caller, .. } = self;

@@ -46,8 +46,8 @@ pub enum PingError {
     Broken(#[source] io::Error),
 }
 
-/// Whether a probe error shows that the gateway is unusable. Early builds of release 0.1 do not
-/// support probes, but still relay connections.
+/// Whether a probe error shows that the gateway is unusable. A gateway that responds and then
+/// rejects or closes the probe can still forward TLS to the proxies of its pods.
 pub fn failure(error: &PingError) -> Option<Failure> {
     match error {
         // A TLS alert proves that the gateway runs. A disconnect during the handshake does not.

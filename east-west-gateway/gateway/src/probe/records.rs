@@ -1,9 +1,9 @@
 //! Carries the records of clusters in probe connections, so that survivors find each other's
 //! services without the federation servers. Gateways do not read the records.
 //!
-//! A request is [`REQUEST`] in place of a ping. A gateway of release 0.3 returns it. A later one
-//! sends [`ACCEPTED`], reads the SHA-256 of the record that the client has, and sends the length of
-//! the record (4 bytes, big endian) and the record. The length is zero if the client has it.
+//! A request is [`REQUEST`] in place of a ping. The other gateway sends [`ACCEPTED`], reads the
+//! SHA-256 of the record that the client has, and sends the length of the record (4 bytes, big
+//! endian) and the record. The length is zero if the client has it.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -95,7 +95,7 @@ impl RecordSource {
 /// Asks for the record of the other cluster. The result is empty if it has the hash `known`.
 ///
 /// # Errors
-/// `Unsupported` for a gateway of release 0.3.
+/// `InvalidData` for a reply that does not follow the protocol.
 pub async fn request(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     known: &RecordHash,
@@ -105,7 +105,10 @@ pub async fn request(
     let mut reply = [0; 8];
     stream.read_exact(&mut reply).await?;
     if reply != ACCEPTED {
-        return Err(io::ErrorKind::Unsupported.into());
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            "the gateway has not accepted the request",
+        ));
     }
 
     stream.write_all(known).await?;
@@ -140,8 +143,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn echo_means_an_earlier_release() {
-        assert_eq!(error_after(&REQUEST).await, io::ErrorKind::Unsupported);
+    async fn unexpected_reply_is_not_read_as_a_record() {
+        assert_eq!(error_after(&REQUEST).await, io::ErrorKind::InvalidData);
     }
 
     #[tokio::test]

@@ -49,7 +49,7 @@ async fn relay_forwards_both_directions_and_half_close() {
             &counted,
             &LIMITS,
             &mut tracked(&ConnectionTracker::default()),
-            reset_both,
+            close_both,
         )
         .await
     });
@@ -78,6 +78,33 @@ async fn relay_forwards_both_directions_and_half_close() {
     assert_eq!(bytes.to_client.get(), 13);
 }
 
+/// Like a killed process, an aborted task closes its sockets without running any of its code.
+#[tokio::test]
+async fn killed_relay_resets_both_sides() {
+    let (mut client, mut near) = pair().await;
+    let (mut server, mut far) = pair().await;
+    let relayed = tokio::spawn(async move {
+        let mut tracked = tracked(&ConnectionTracker::default());
+        relay(
+            &mut near,
+            &mut far,
+            &bytes(),
+            &LIMITS,
+            &mut tracked,
+            close_both,
+        )
+        .await
+    });
+    client.write_all(b"x").await.unwrap();
+    server.read_u8().await.unwrap();
+
+    relayed.abort();
+    for side in [&mut client, &mut server] {
+        let error = side.read(&mut [0]).await.unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::ConnectionReset);
+    }
+}
+
 #[tokio::test]
 async fn relay_forwards_reset() {
     let (client, mut near) = pair().await;
@@ -89,7 +116,7 @@ async fn relay_forwards_reset() {
             &bytes(),
             &LIMITS,
             &mut tracked(&ConnectionTracker::default()),
-            reset_both,
+            close_both,
         )
         .await
     });
@@ -118,7 +145,7 @@ async fn duplex(
             &bytes(),
             &limits,
             &mut tracked(&tracker),
-            |_, _| (),
+            |_, _, _| (),
         )
         .await
     });
@@ -172,7 +199,7 @@ async fn relay_ends_when_tracker_closes_connection() {
         &bytes(),
         &LIMITS,
         &mut tracked,
-        |_, _| (),
+        |_, _, _| (),
     )
     .await;
 
@@ -196,7 +223,7 @@ async fn stopping_gateway_closes_a_connection_after_its_response() {
             &bytes(),
             &LIMITS,
             &mut connection,
-            |_, _| (),
+            |_, _, _| (),
         )
         .await
     });

@@ -159,7 +159,7 @@ pub(crate) async fn copy_tls(
     let first_wait = Duration::from_secs(proxy.limits.handshake_seconds);
 
     tokio::select! {
-        outcome = relay::relay(&mut client, &mut server, bytes, &proxy.relay_limits, tracked, |_, _| ()) => outcome,
+        outcome = relay::relay(&mut client, &mut server, bytes, &proxy.relay_limits, tracked, |_, _, _| ()) => outcome,
         () = abandoned(&of_server, &of_client, first_wait) => RelayOutcome::Idle,
     }
 }

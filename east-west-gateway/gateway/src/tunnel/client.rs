@@ -10,8 +10,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use east_west_gateway_data_path::dial::{self, DialError, MtlsTarget};
-use east_west_gateway_data_path::link::PeerStream;
+use east_west_gateway_data_path::dial::{DialError, MtlsTarget};
 use east_west_gateway_data_path::tunnel::{Lease, MovableStream, Mover};
 use federation_trust::verify::VerifiedPeer;
 use futures::stream::FuturesUnordered;
@@ -24,13 +23,13 @@ pub use self::pool::{Pool, PoolContext, PoolStatus};
 use self::session::Session;
 use super::request::{ConnectRequest, MoveToken};
 
-/// A connection to another gateway.
+/// The response of another gateway to a request for a connection.
 #[derive(Debug)]
-pub enum Opened {
-    /// In a session.
-    Stream(Result<MovableStream, NotOpened>, VerifiedPeer),
-    /// To a gateway of a release without sessions.
-    Single(Box<PeerStream>, VerifiedPeer),
+pub struct Opened {
+    /// The connection, in a session.
+    pub stream: Result<MovableStream, NotOpened>,
+    /// The gateway that has responded.
+    pub server: VerifiedPeer,
 }
 
 /// Why the gateway opened no connection. It has forwarded nothing.
@@ -99,7 +98,8 @@ impl Pool {
 
                         let Some(other) = other else {
                             self.add_spares(target);
-                            return Ok(Opened::Stream(stream, session.server.clone()));
+                            let server = session.server.clone();
+                            return Ok(Opened { stream, server });
                         };
                         other
                     }
@@ -118,10 +118,7 @@ impl Pool {
                         continue;
                     }
                 },
-                next = next => match next? {
-                    Some(next) => next,
-                    None => return Box::pin(self.connect_single(target)).await,
-                },
+                next = next => next?,
                 () = &mut slow, if may_try_other_gateway && latest.is_some() => {
                     may_try_other_gateway = false;
                     let other = latest.as_ref().and_then(|it| self.checkout_other_gateway(target, it));
@@ -161,19 +158,6 @@ impl Pool {
             StatusCode::FORBIDDEN => Err(NotOpened::Refused),
             _ => Err(NotOpened::Unreachable),
         })
-    }
-
-    async fn connect_single(&self, target: MtlsTarget<'_>) -> Result<Opened, DialError> {
-        let connected = dial::connect_mtls(
-            &self.path,
-            target,
-            self.context.credentials(),
-            self.step_timeout(),
-        );
-
-        connected
-            .await
-            .map(|(stream, server)| Opened::Single(Box::new(stream), server))
     }
 
     fn step_timeout(&self) -> Duration {

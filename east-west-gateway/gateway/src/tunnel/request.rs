@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use agent_data_plane::{ClusterTag, ServicePortId};
+use agent_data_plane::ServicePortId;
 use east_west_gateway_data_path::tunnel::SUBSET_HEADER;
 use east_west_gateway_route::{RefusalReason, sni};
 use federation_model::edge::WorkloadId;
@@ -134,7 +134,9 @@ impl ConnectRequest {
 
         Ok(Self {
             target: sni::parse_host(host, port)?,
-            subset: without_tag(header(SUBSET_HEADER).unwrap_or_default()).to_ascii_lowercase(),
+            subset: header(SUBSET_HEADER)
+                .unwrap_or_default()
+                .to_ascii_lowercase(),
             transport,
             client: header(FORWARDED).and_then(client),
             workload: header(WORKLOAD).and_then(parse_workload),
@@ -142,19 +144,12 @@ impl ConnectRequest {
     }
 }
 
-/// A gateway before release 0.3 takes the tag in its configuration for a part of the subset, and
-/// sends both.
-fn without_tag(subset: &str) -> &str {
-    let (_tag, subset) = ClusterTag::strip(subset);
-    subset
-}
-
 fn parse_workload(text: &str) -> Option<String> {
     let (namespace, name) = text.split_once('/')?;
     WorkloadId::new(None, namespace, name).qualified_name()
 }
 
-/// Names a connection that can move to another session. Gateways of releases before 0.3 ignore it.
+/// Names a connection that can move to another session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct MoveToken(u64);
 
@@ -203,6 +198,8 @@ pub(super) fn status(reason: RefusalReason) -> StatusCode {
         | RefusalReason::Unreachable
         | RefusalReason::NotReady
         | RefusalReason::TooManyConnections
+        | RefusalReason::NoSourcePort
+        | RefusalReason::TooManyFiles
         | RefusalReason::ServiceLimit
         | RefusalReason::ClusterLimit => StatusCode::SERVICE_UNAVAILABLE,
         _ => StatusCode::FORBIDDEN,

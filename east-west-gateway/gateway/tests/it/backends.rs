@@ -3,7 +3,6 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use east_west_gateway_route::decide::PREAMBLE_ALPN;
 use federation_trust::authorize::AllowAll;
 use federation_trust::tls::{ClientAuth, ServerTls, server_config};
 use federation_trust::{Identity, SharedBundles};
@@ -68,12 +67,26 @@ pub(crate) async fn tls_after_end(
     identity: Identity,
     bundles: SharedBundles,
 ) -> Backend {
-    tls(name, identity, bundles, "istio").await
+    let acceptor = acceptor(identity, bundles);
+
+    let (listener, address) = any().await;
+    let accepting = tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            let acceptor = acceptor.clone();
+            tokio::spawn(async move {
+                if let Ok(stream) = acceptor.accept(stream).await {
+                    answer_at_end(name, stream).await;
+                }
+            });
+        }
+    });
+
+    Backend { address, accepting }
 }
 
 /// Like [`echo`], with mTLS.
 pub(crate) async fn tls_echo(identity: Identity, bundles: SharedBundles) -> Backend {
-    let acceptor = acceptor(identity, bundles, "istio");
+    let acceptor = acceptor(identity, bundles);
     let (listener, address) = any().await;
     let accepting = tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
@@ -88,48 +101,15 @@ pub(crate) async fn tls_echo(identity: Identity, bundles: SharedBundles) -> Back
     Backend { address, accepting }
 }
 
-/// Stands for a gateway of an older release with a backend: it reads a client key, and answers that
-/// it has connected.
-pub(crate) async fn old_gateway(identity: Identity, bundles: SharedBundles) -> Backend {
-    tls("old", identity, bundles, PREAMBLE_ALPN).await
-}
-
-fn acceptor(identity: Identity, bundles: SharedBundles, alpn: &str) -> TlsAcceptor {
+fn acceptor(identity: Identity, bundles: SharedBundles) -> TlsAcceptor {
     let config = server_config(ServerTls {
         identity: crate::fixture::shared(identity),
         bundles,
         client_auth: ClientAuth::Required,
         authorize: Arc::new(AllowAll),
-        alpn: vec![alpn.as_bytes().to_vec()],
+        alpn: vec![b"istio".to_vec()],
     });
     TlsAcceptor::from(config.unwrap())
-}
-
-async fn tls(
-    name: &'static str,
-    identity: Identity,
-    bundles: SharedBundles,
-    alpn: &'static str,
-) -> Backend {
-    let acceptor = acceptor(identity, bundles, alpn);
-
-    let (listener, address) = any().await;
-    let accepting = tokio::spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            let acceptor = acceptor.clone();
-            tokio::spawn(async move {
-                if let Ok(mut stream) = acceptor.accept(stream).await {
-                    if alpn == PREAMBLE_ALPN {
-                        stream.read_exact(&mut [0; 8]).await.unwrap();
-                        stream.write_all(&[1]).await.unwrap();
-                    }
-                    answer_at_end(name, stream).await;
-                }
-            });
-        }
-    });
-
-    Backend { address, accepting }
 }
 
 async fn answer_at_end(name: &str, mut stream: impl AsyncRead + AsyncWrite + Unpin) {

@@ -1,4 +1,4 @@
-//! Connections between gateways in sessions, and with gateways of an older release.
+//! Connections between gateways in sessions.
 
 use std::time::Duration;
 
@@ -126,15 +126,14 @@ async fn each_connection_of_a_session_is_counted_and_authorized() {
 }
 
 #[tokio::test]
-async fn older_gateways_get_a_connection_each() {
+async fn gateway_sends_no_data_to_a_gateway_without_sessions() {
     let pki = TestPki::new();
     let identity = pki.identity("spiffe://west.lab/isthmus/gateway");
-    let old = backends::old_gateway(identity, pki.shared_bundles()).await;
-    let (_east, address) = east(&pki, old.address).await;
-    for _ in 0..3 {
-        let mut stream = TcpStream::connect(address).await.unwrap();
-        assert_eq!(send_and_read(&mut stream, "x").await.unwrap(), "old:x");
-    }
+    let other = backends::tls_after_end("other", identity, pki.shared_bundles()).await;
+    let (_east, address) = east(&pki, other.address).await;
+
+    let mut stream = TcpStream::connect(address).await.unwrap();
+    assert!(send_and_read(&mut stream, "x").await.is_err());
 }
 
 /// Random transfers in both directions, while other connections open and close.

@@ -5,6 +5,7 @@ pub(crate) mod peers;
 
 use agent_data_plane::machine::AGENT_NAME;
 use east_west_gateway_gateway::config::{Config, Limits};
+use east_west_gateway_gateway::proxy_state::ProxyState;
 use east_west_gateway_route::RefusalReason;
 use federation_testkit::eventually;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -33,6 +34,16 @@ fn small_limits() -> Limits {
         handshake_seconds: 600,
         ..Limits::default()
     }
+}
+
+/// Nothing tells a silent client that it is accepted. A late thread could otherwise accept a whole
+/// limit of them after the next client, which would then be the oldest.
+async fn wait_until_accepted(proxy: &ProxyState, silent_clients: usize) {
+    let excess = silent_clients - small_limits().max_handshakes;
+    let evictions = || proxy.metrics.refusals(RefusalReason::TooManyHandshakes);
+    eventually(DEADLINE, async || evictions() >= excess as u64)
+        .await
+        .unwrap();
 }
 
 /// The TLS server has no handshake timeout. It also stands for the agent of machines.
@@ -74,7 +85,6 @@ async fn strangers_neither_block_nor_evict_clients_with_a_certificate() {
     let mut idle = client.connect(address, END_TO_END).await.unwrap();
 
     let proxy = &west.gateway.proxy;
-    let evictions = || proxy.metrics.refusals(RefusalReason::TooManyHandshakes);
 
     let mut strangers = Vec::new();
     let mut open = Vec::new();
@@ -84,13 +94,8 @@ async fn strangers_neither_block_nor_evict_clients_with_a_certificate() {
                 strangers.push(stranger.connect(&pki, address, name).await);
             }
 
-            // Nothing tells a silent client that it is accepted. A late thread could otherwise
-            // accept a whole limit of them after the next client, which would then be the oldest.
             if matches!(stranger, Stranger::Silent) {
-                let excess = strangers.len() - small_limits().max_handshakes;
-                eventually(DEADLINE, async || evictions() >= excess as u64)
-                    .await
-                    .unwrap();
+                wait_until_accepted(proxy, strangers.len()).await;
             }
 
             let mut stream = client.connect(address, name).await.unwrap();
@@ -216,11 +221,13 @@ async fn relay_counts_only_accepted_clients_for_each_source() {
     let address = relay.south.gateways[0].addresses.ingress;
     let name = name_in_west();
     let mut strangers = Vec::new();
-    for stranger in Stranger::ALL
-        .into_iter()
-        .flat_map(|stranger| [stranger; 12])
-    {
-        strangers.push(stranger.connect(&pki, address, &name).await);
+    for stranger in Stranger::ALL {
+        for _ in 0..12 {
+            strangers.push(stranger.connect(&pki, address, &name).await);
+        }
+        if matches!(stranger, Stranger::Silent) {
+            wait_until_accepted(&relay.south.gateways[0].proxy, strangers.len()).await;
+        }
     }
 
     let client = TestClient::new(&pki, CLIENT);

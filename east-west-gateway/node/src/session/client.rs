@@ -166,8 +166,6 @@ impl Session {
 
         let needs_check = self.checked_at().elapsed() >= SHORT;
         let stream = if needs_check {
-            // A server of release 0.4 rejects all connections after 30 s.
-            let opened = opened.map_err(|_| Failure::Session);
             let checked = try_join(opened, self.check_path(proxy, target));
             timeout(plan.patience, checked.map_ok(|(stream, ())| stream)).await
         } else if plan.key.link == Link::Local {

@@ -22,7 +22,9 @@ mod waypoints;
 
 use std::sync::Arc;
 
-use agent_ambient::{Hop, Inbound, NodeConfig, PROTOCOL_VERSION, PodNetwork};
+use agent_ambient::{Hop, Inbound, NodeConfig, PodNetwork};
+use agent_data_plane::sidecars::OutboundTrafficPolicy;
+use agent_inject::SIDECAR_LABEL;
 use agent_inject::ambient::MODE_LABEL;
 use agent_ir::{Clusterset, Ir};
 use agent_policy::Semantics;
@@ -45,6 +47,7 @@ struct Cluster {
     labels: Value,
     resources: Vec<Value>,
     semantics: Semantics,
+    outbound: OutboundTrafficPolicy,
 }
 
 impl Cluster {
@@ -60,6 +63,7 @@ impl Cluster {
             labels: json!({}),
             resources: resources.into_iter().collect(),
             semantics: Semantics::Isthmus,
+            outbound: OutboundTrafficPolicy::AllowAny,
         }
     }
 
@@ -102,22 +106,18 @@ impl Cluster {
         let mut all = Resources::decode(&pods.chain(self.resources.clone()).collect::<Vec<_>>());
 
         for (key, pod) in std::mem::take(&mut all.mesh.pods) {
-            let network = Some(
-                PodNetwork {
-                    uid: key.name.to_string(),
-                    ..self.network.clone()
-                }
-                .into(),
-            );
+            let (pods, mut network) = if pod.labels.contains_key(SIDECAR_LABEL) {
+                (&mut all.mesh.pods, PodNetwork::default())
+            } else {
+                (&mut all.mesh.pods_without_sidecar, self.network.clone())
+            };
+            network.uid = key.name.to_string();
 
-            all.mesh.pods_without_sidecar.insert(
-                key,
-                MeshPod {
-                    network,
-                    ..Arc::unwrap_or_clone(pod)
-                }
-                .into(),
-            );
+            let pod = MeshPod {
+                network: Some(network.into()),
+                ..Arc::unwrap_or_clone(pod)
+            };
+            pods.insert(key, pod.into());
         }
 
         all.mesh.namespaces.extend(self.mode.map(|mode| {
@@ -138,6 +138,7 @@ impl Cluster {
         all.translate(
             &mut Translator::new(MeshSettings {
                 semantics: self.semantics,
+                outbound: self.outbound,
                 ..settings()
             }),
             federation,
@@ -156,7 +157,7 @@ fn node_config(ir: &Arc<Ir>) -> NodeConfig {
 }
 
 fn stream() -> NodeStream {
-    NodeStream::new("proxy-a", PROTOCOL_VERSION)
+    NodeStream::new("proxy-a")
 }
 
 fn authorize(config: &NodeConfig, client: Option<&str>) -> Result<(), String> {

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use agent_ambient::{Changes, PROTOCOL_VERSION};
+use agent_ambient::{Changes, OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION};
 use agent_data_plane::endpoint_selector::EndpointSelector;
 use agent_data_plane::{ExpectedPeer, ExportedPort, Via};
 use agent_ir::{Clusterset, RemoteEndpoint};
@@ -69,7 +69,7 @@ fn clusterset() -> Clusterset {
 }
 
 /// The first messages to a node proxy and to a machine, and an update that removes entries.
-fn messages(version: u32) -> String {
+fn messages() -> String {
     let web = service("web", "10.96.0.1", ("grpc", 80), &[parse(WEB)]);
     let all = [
         resources::parse(include_str!("protocol.yaml")),
@@ -78,19 +78,19 @@ fn messages(version: u32) -> String {
     ];
     let first = waypoints::cluster(all.concat()).translate_with(clusterset());
 
-    // The end of an export would also repeat its pods, whose exported ports version 1 leaves out.
+    // The end of an export would also repeat its pods.
     let unexported = waypoints::cluster(all.concat()).translate_with(Clusterset {
         exports: [].into(),
         ..clusterset()
     });
     let second = waypoints::cluster([all[0].clone(), web].concat()).translate();
 
-    let mut updated = NodeStream::new("proxy-a", version);
+    let mut updated = NodeStream::new("proxy-a");
     updated.message(&unexported);
 
     let messages = [
-        NodeStream::new("proxy-a", version).message(&first),
-        NodeStream::new("demo/machine:vm", version).message(&first),
+        NodeStream::new("proxy-a").message(&first),
+        NodeStream::new("demo/machine:vm").message(&first),
         updated.message(&second),
     ];
     messages.map(|message| message.unwrap() + "\n").concat()
@@ -98,29 +98,11 @@ fn messages(version: u32) -> String {
 
 #[test]
 fn node_configuration_equals_that_of_the_previous_release() {
-    let written = messages(1);
+    let written = messages();
 
-    // The default timeout is a value, not part of the format.
-    let timeout = serde_json::to_string(&agent_data_plane::DEFAULT_CONNECT_TIMEOUT).unwrap();
-    for recording in fixtures::load("node-changes.jsonl", || written.clone().into()) {
-        let recorded = recording
-            .text()
-            .replace(r#"{"secs":1,"nanos":0}"#, &timeout);
-        assert_eq!(written, recorded, "{}", recording.path.display());
-
-        for line in recorded.lines() {
-            let changes: Changes = serde_json::from_str(line).unwrap();
-            assert_eq!(serde_json::to_string(&changes).unwrap(), line);
-        }
-    }
-}
-
-#[test]
-fn later_protocol_versions_equal_those_of_the_previous_release() {
     let mut compared = 0;
-    for version in 2..=PROTOCOL_VERSION {
+    for version in OLDEST_PROTOCOL_VERSION..=PROTOCOL_VERSION {
         let name = format!("node-changes-{version}.jsonl");
-        let written = messages(version);
 
         for recording in fixtures::load_if_released(&name, || written.clone().into()) {
             assert_eq!(written, recording.text(), "{}", recording.path.display());
@@ -131,5 +113,5 @@ fn later_protocol_versions_equal_those_of_the_previous_release() {
         }
     }
 
-    assert!(compared > 0, "no release has a later version");
+    assert!(compared > 0, "no release has a supported version");
 }

@@ -108,6 +108,27 @@ fn unknown_endpoint_is_replaced_within_its_identity_and_subset() {
 }
 
 #[test]
+fn version_without_weight_gets_only_the_connections_for_its_subset() {
+    let mut route = route(&[(1, None, "v1"), (2, None, "v2")]);
+    let canary = Arc::make_mut(&mut route.traits)
+        .values_mut()
+        .last()
+        .unwrap();
+    canary.labels.push(Tag::SUBSET_ONLY);
+
+    for (subset, expected) in [
+        (String::new(), 1),
+        // The list of this client is outdated.
+        (selector(2, None, None), 1),
+        (selector(9, None, None), 1),
+        (selector(2, None, Some("v2")), 2),
+        (selector(9, None, Some("v2")), 2),
+    ] {
+        assert_eq!(select(&route, &subset, 0).1, [expected], "{subset}");
+    }
+}
+
+#[test]
 fn gateway_terminates_mtls_if_the_client_knows_no_identity() {
     assert_eq!(
         select(&route(&MIXED[..1]), &selector(9, None, None), 0),

@@ -55,7 +55,7 @@ pub struct Cluster {
     pub withheld_from_gateways: ::prost::alloc::vec::Vec<WithheldFromGateway>,
     #[prost(message, repeated, tag = "11")]
     pub named_gateways: ::prost::alloc::vec::Vec<NamedGateway>,
-    /// Absent if its agent has a release before 0.3, which connects only directly.
+    /// Can be absent in stored data from before release 0.3.
     #[prost(message, optional, tag = "12")]
     pub connectivity: ::core::option::Option<Connectivity>,
     /// The drained services and zones. Set by the servers.
@@ -626,7 +626,7 @@ pub struct ClusterWeights {
         ::prost::alloc::string::String,
         u32,
     >,
-    /// The clusters with the weight 0, which release 0.3 would reject in `weights`.
+    /// The clusters with the weight 0. They are not in `weights`.
     #[prost(string, repeated, tag = "2")]
     pub without_traffic: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -996,7 +996,7 @@ pub struct CaIssuer {
     /// In hex.
     #[prost(string, tag = "4")]
     pub root_key_id: ::prost::alloc::string::String,
-    /// The name constraints of the CA and its issuers, as text. Empty if it has none; absent from release 0.4 and earlier.
+    /// The name constraints of the CA and its issuers, as text. Empty if it has none.
     #[prost(string, optional, tag = "5")]
     pub name_constraints: ::core::option::Option<::prost::alloc::string::String>,
 }
@@ -1144,7 +1144,7 @@ pub struct MeasuredLink {
     pub probes: u64,
     #[prost(uint64, tag = "7")]
     pub lost: u64,
-    /// The TCP traffic of all gateways with the other cluster within the last minute. All zero from releases before 0.3.
+    /// The TCP traffic of all gateways with the other cluster within the last minute.
     #[prost(uint64, tag = "8")]
     pub sent_bytes: u64,
     #[prost(uint64, tag = "9")]
@@ -1153,10 +1153,10 @@ pub struct MeasuredLink {
     pub sent_segments: u64,
     #[prost(uint64, tag = "11")]
     pub retransmitted_segments: u64,
-    /// The shortest recent round trip. Zero from releases before 0.5.
+    /// The shortest recent round trip. Zero if none is measured.
     #[prost(uint32, tag = "12")]
     pub min_micros: u32,
-    /// The time since the last round trip. Absent from releases before 0.5.
+    /// The time since the last round trip. Absent if none is measured.
     #[prost(uint32, optional, tag = "13")]
     pub age_millis: ::core::option::Option<u32>,
     /// Failed probes among the recent ones.
@@ -1898,7 +1898,7 @@ pub struct Room {
     #[prost(uint32, tag = "3")]
     pub millionths: u32,
 }
-/// Protocol features of a server that early versions do not support. Clients ignore unknown values.
+/// Protocol features of a server, which agents of release 0.5 use only if it names them. Clients ignore unknown values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Feature {
@@ -2894,10 +2894,10 @@ pub struct StatusResponse {
     pub slow_links: ::prost::alloc::vec::Vec<SlowLink>,
     #[prost(message, optional, tag = "42")]
     pub declaration: ::core::option::Option<DeclarationStatus>,
-    /// Whether the clusterset was created with a release before 0.4. Servers before 0.5 do not say so.
+    /// Only a server of release 0.5 can report true: its clusterset has the defaults from before 0.4.
     #[prost(bool, tag = "43")]
     pub keeps_earlier_defaults: bool,
-    /// Whether the clusterset was created with release 0.5 or later, so that scripts need --force to promote a fenced cluster.
+    /// Whether the CLI of release 0.5 needs --force in scripts to promote a fenced cluster. Only a server of 0.5 can report false.
     #[prost(bool, tag = "44")]
     pub guards_promotions: bool,
 }
@@ -3128,7 +3128,7 @@ pub struct CreateTokenResponse {
     pub token: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
     pub expires_unix_millis: u64,
-    /// Confirms `replace`, which servers of release 0.3 ignore.
+    /// Confirms `replace` to the CLI of release 0.5.
     #[prost(bool, tag = "3")]
     pub replace: bool,
 }
@@ -4285,7 +4285,7 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("isthmus.federation.v1.Admin", "Drain"));
             self.inner.unary(req, path, codec).await
         }
-        /// Like Drain, with a scope and options. It is a separate call, because a server before 0.3 would ignore them and drain the whole cluster.
+        /// Like Drain, with a scope and options.
         pub async fn start_drain(
             &mut self,
             request: impl tonic::IntoRequest<super::StartDrainRequest>,
@@ -4761,7 +4761,7 @@ pub mod admin_server {
             &self,
             request: tonic::Request<super::DrainRequest>,
         ) -> std::result::Result<tonic::Response<super::DrainResponse>, tonic::Status>;
-        /// Like Drain, with a scope and options. It is a separate call, because a server before 0.3 would ignore them and drain the whole cluster.
+        /// Like Drain, with a scope and options.
         async fn start_drain(
             &self,
             request: tonic::Request<super::StartDrainRequest>,

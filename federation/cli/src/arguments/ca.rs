@@ -168,7 +168,7 @@ pub enum CaCommand {
         /// Name of the operator, as shown in the audit log.
         #[arg(long, default_value = "operator")]
         name: String,
-        /// Role: viewer, operator or admin. Servers of release 0.3 accept only admin.
+        /// Role: viewer, operator or admin.
         #[arg(long, default_value = "admin")]
         role: UserRole,
         /// The only clusters that the role operator may drain. Default: all clusters.

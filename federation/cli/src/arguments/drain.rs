@@ -51,14 +51,10 @@ pub struct DrainArgs {
     /// proxy, and not their failed requests.
     #[arg(long, requires = "abort_on_errors")]
     pub connection_errors_only: bool,
-    /// Send no traffic there even if no other exporter remains. The default in clustersets that
-    /// were created by release 0.3 or earlier.
-    #[arg(long, conflicts_with = "no_fence")]
-    pub fence: bool,
-    /// Keep it as the last resort of clients that have no healthy exporter. The default in new
-    /// clustersets.
+    /// Send no traffic there even if no other exporter remains. Without this option, it stays the
+    /// last resort of clients that have no healthy exporter.
     #[arg(long)]
-    pub no_fence: bool,
+    pub fence: bool,
     /// Close the remaining connections through the cluster's east-west gateways this long after the
     /// last step, and wait until they are closed.
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
@@ -101,17 +97,6 @@ pub struct ScopeArgs {
     /// Only the cluster's exported endpoints in this zone.
     #[arg(long)]
     pub zone: Option<Zone>,
-}
-
-impl DrainArgs {
-    /// Whether the drain is a fence; `None` for the default of the clusterset.
-    pub fn is_fence(&self) -> Option<bool> {
-        if self.fence || self.no_fence {
-            Some(self.fence)
-        } else {
-            None
-        }
-    }
 }
 
 impl ScopeArgs {

@@ -4,16 +4,10 @@ use clap::Subcommand;
 use federation_model::failover::scenario::Scenario;
 use federation_model::{ClusterId, ServiceId};
 
-use super::TargetArgs;
 use super::values::{parse_seconds, parse_service};
-
-const EXPLAIN_EXAMPLE: &str = "\
-Example:
-  isthmus failover explain echo.demo --from east";
 
 const FAILOVER_EXAMPLES: &str = "\
 Examples:
-  isthmus failover explain demo/whoami --from east
   isthmus failover simulate 'down(east)'
   isthmus failover rehearse east --check 'curl -fsS https://shop.example/health'";
 
@@ -35,16 +29,6 @@ The check runs repeatedly as `sh -c COMMAND`. It fails if it exits with a code o
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 #[command(after_help = FAILOVER_EXAMPLES)]
 pub enum FailoverCommand {
-    /// Same as `isthmus explain`.
-    #[command(after_help = EXPLAIN_EXAMPLE)]
-    Explain {
-        /// The service.
-        #[command(flatten)]
-        target: TargetArgs,
-        /// Client cluster.
-        #[arg(long, value_name = "CLUSTER")]
-        from: ClusterId,
-    },
     /// Show how traffic and load would shift in a scenario, without changing anything.
     ///
     /// Uses the measured traffic, or assumes equal traffic if there is none. Fails if a service

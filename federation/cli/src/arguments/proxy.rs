@@ -93,7 +93,7 @@ pub enum ProxyCommand {
         section: Option<Section>,
     },
     /// Set the log level of a pod's sidecar until it restarts.
-    #[command(alias = "logs-level", after_help = LOG_LEVEL_EXAMPLE)]
+    #[command(after_help = LOG_LEVEL_EXAMPLE)]
     LogLevel {
         /// The pod.
         #[command(flatten)]

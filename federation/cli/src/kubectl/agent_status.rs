@@ -2,7 +2,6 @@
 
 use agent_objects::service_labels::preview::LabelStatus;
 use serde::Deserialize;
-use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use crate::json::decode_lossy;
@@ -10,8 +9,6 @@ use crate::json::decode_lossy;
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct AgentStatus {
-    /// Missing in the earliest releases.
-    pub(crate) version: Option<IgnoredAny>,
     pub(crate) source: SourceStatus,
     pub(crate) kubernetes: KubernetesStatus,
 }
@@ -75,7 +72,6 @@ mod tests {
 
         let status = AgentStatus::decode(&page);
         assert_eq!(status.labels(), Some(labels));
-        assert!(status.version.is_some());
         assert_eq!(AgentStatus::decode(&json!({})).labels(), None);
     }
 }

@@ -134,7 +134,7 @@ impl DryRun<'_> {
             ),
             Check::AgentWrites => (
                 "the objects of an import",
-                "allow them for the ServiceAccount isthmus-agent; only imports.addresses=vip needs load balancers",
+                "allow them for the ServiceAccount isthmus-agent",
             ),
             _ => (
                 "objects of the chart",
@@ -170,7 +170,7 @@ impl DryRun<'_> {
             return None;
         }
 
-        let import = objects::import(namespace, values, facts);
+        let import = objects::import(namespace, facts);
         let mut flags = vec![format!(
             "--as=system:serviceaccount:{}:{AGENT}",
             cluster.namespace

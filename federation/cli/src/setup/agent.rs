@@ -92,7 +92,7 @@ pub(crate) async fn install(
     if target.starts_drained && registered.is_none() {
         // As the last resort, it still serves the requests that test the installation.
         let request = Request {
-            is_fence: Some(false),
+            is_fence: false,
             force: true,
             ..Request::new(name.clone(), Traffic::NONE, 0)
         };

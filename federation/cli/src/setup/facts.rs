@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use federation_model::release::parse_version;
 use futures::future::try_join_all;
 use ipnet::IpNet;
 use serde::Deserialize;
@@ -12,7 +13,6 @@ use serde_json::{Value, json};
 use super::admission::enforces_baseline;
 use super::checks::Check;
 use super::clocks::{self, ClockOffsets};
-use super::helm::parse_version;
 use super::{platforms, problem};
 use crate::failure::{Failure, Kind};
 use crate::json::without_nulls;
@@ -256,7 +256,7 @@ impl Facts {
             .filter(|endpoint| endpoint.target_ref.kind == "Pod")
             .filter_map(|endpoint| endpoint.addresses.first());
 
-        // The agent sets the addresses of imported services itself.
+        // A Service with a class says nothing about the default controller.
         let balanced: Vec<&Service> = services
             .iter()
             .filter(|it| {

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 
+use federation_model::release::parse_version;
 use include_dir::{Dir, include_dir};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -10,7 +11,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use super::problem;
+use super::{problem, removed_values};
 use crate::arguments::ChartArgs;
 use crate::failure::{Failure, Kind};
 use crate::json::merged;
@@ -37,7 +38,7 @@ pub(crate) struct Release {
     pub(crate) name: String,
     /// The version of its chart. `None`: it is not installed.
     pub(crate) version: Option<String>,
-    /// The values that differ from the defaults.
+    /// The values that differ from the defaults, without those that the chart has removed.
     pub(crate) values: Value,
     /// The revision of an operation that did not end.
     pending: Option<u64>,
@@ -73,28 +74,21 @@ struct DryRunOutput {
     manifest: String,
 }
 
-/// The numbers of a version such as `v1.34.3-eks`.
-pub(crate) fn parse_version(text: &str) -> (u64, u64) {
-    let mut numbers = text
-        .split(|c: char| !c.is_ascii_digit())
-        .filter_map(|number| number.parse().ok());
-    (
-        numbers.next().unwrap_or_default(),
-        numbers.next().unwrap_or_default(),
-    )
-}
-
 /// The values with the defaults of the chart.
 pub(crate) fn with_defaults(values: &Value) -> Result<Values, Failure> {
     Values::decode(&merged([&defaults(), values]))
 }
 
 pub(crate) fn defaults() -> Value {
-    let text = CHART
-        .get_file("values.yaml")
+    serde_saphyr::from_str(chart_file("values.yaml")).unwrap_or_default()
+}
+
+/// Empty if the chart has no such file.
+pub(super) fn chart_file(path: &str) -> &'static str {
+    CHART
+        .get_file(path)
         .and_then(|file| file.contents_utf8())
-        .unwrap_or_default();
-    serde_saphyr::from_str(text).unwrap_or_default()
+        .unwrap_or_default()
 }
 
 /// Whether this is the repository of a published release, whose image is for amd64 and arm64.
@@ -232,7 +226,7 @@ impl Helm {
         Ok(Release {
             name: name.to_owned(),
             version: Some(without_build_metadata(&metadata.version).to_owned()),
-            values: parse(&get("values").await?)?,
+            values: removed_values::migrate(parse(&get("values").await?)?),
             pending: metadata
                 .status
                 .starts_with("pending")

@@ -10,8 +10,8 @@ use federation_model::Cluster;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use self::evidence::{Observation, may_be_starting, may_detect, outdated, without_inbound};
-pub(crate) use self::evidence::{needs_inbound, unusable_relays};
+pub(crate) use self::evidence::unusable_relays;
+use self::evidence::{Observation, may_be_starting, may_detect, without_inbound};
 use super::checks::{Check, warn};
 use super::rollout::{self, Until};
 use super::target::{TargetCluster, releases};
@@ -149,13 +149,7 @@ async fn detect(
 
                 if since.elapsed() >= CONFIRMATION && started.elapsed() >= patience {
                     let observed = format!("for {} s, {observed}", since.elapsed().as_secs());
-                    return match outdated(name, &catalog.view) {
-                        Some(cause) => Err(problem(
-                            format!("{observed}, and --no-inbound cannot help: {cause}"),
-                            "if the cluster has an inbound address, correct its firewall or load balancer; otherwise, run isthmus upgrade first",
-                        )),
-                        None => Ok(Some(observed)),
-                    };
+                    return Ok(Some(observed));
                 }
 
                 if reported != *observed {
@@ -191,8 +185,7 @@ fn announce(
     let TargetCluster { name, progress, .. } = target;
     let registered = catalog.view.clusters.get(name);
 
-    // Servers of releases before 0.3 drop the connectivity of a cluster.
-    let is_current = |it: &&Cluster| it.connectivity.is_none() || it.has_no_inbound() != is_inbound;
+    let is_current = |it: &&Cluster| it.has_no_inbound() != is_inbound;
     let Some(registered) = registered.filter(is_current) else {
         let next = format!("{} logs deployment/{AGENT}", target.cluster.kubectl_text());
         return Err(problem(
@@ -204,15 +197,9 @@ fn announce(
     let addresses = registered.gateway_host_ports();
 
     if !is_inbound {
-        match outdated(name, &catalog.view) {
-            Some(cause) => warn(&problem(
-                format!("other clusters cannot reach {name}: {cause}"),
-                "isthmus upgrade",
-            )),
-            None => progress.step(format_args!(
-                "{name} has no inbound address, so its gateways dial out"
-            )),
-        }
+        progress.step(format_args!(
+            "{name} has no inbound address, so its gateways dial out"
+        ));
     } else if addresses.is_empty() {
         let without = if target.with_server {
             ""

@@ -108,7 +108,7 @@ impl CatalogView {
             view: page.view.clone(),
             now: page.now,
             failover_inputs: [(page.cluster.clone(), Arc::new(page.inputs.clone()))].into(),
-            drains: Some(drains),
+            drains,
             ..Self::default()
         }
     }

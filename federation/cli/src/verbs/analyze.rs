@@ -4,7 +4,6 @@
 mod labels;
 
 use std::fmt::Write as _;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use agent_manifests::analysis::analyze;
@@ -20,7 +19,11 @@ use self::labels::Target;
 use super::plain_text;
 use crate::arguments::{AnalyzeArgs, Format};
 use crate::failure::{Failure, Kind};
+use crate::input;
 use crate::output::{Report, counted, note, print, write};
+
+/// Maximum size of all files of one command, in bytes.
+const MAX_TOTAL_BYTES: usize = 256 * 1024 * 1024;
 
 /// What was found in manifests.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -108,36 +111,18 @@ pub async fn run(arguments: &AnalyzeArgs, output: Format) -> Result<(), Failure>
 
 /// Adds a file, or all manifests below a directory.
 pub(super) fn add(path: &Path, files: &mut Vec<(String, Vec<u8>)>) -> Result<(), Failure> {
-    let name = path.display().to_string();
-    let failed =
-        |error: std::io::Error| Failure::new(Kind::Usage, format!("cannot read {name}: {error}"));
-
-    if path == Path::new("-") {
-        let mut bytes = Vec::new();
-        std::io::stdin()
-            .take(MAX_FILE_BYTES)
-            .read_to_end(&mut bytes)
-            .map_err(failed)?;
-        files.push(("stdin".to_owned(), bytes));
-        return Ok(());
-    }
-
-    let metadata = std::fs::metadata(path).map_err(failed)?;
-    if metadata.is_dir() {
+    if path != Path::new("-") && path.is_dir() {
         return manifests(path)
-            .map_err(failed)?
+            .map_err(|error| input::unreadable(path, error))?
             .iter()
             .try_for_each(|path| add(path, files));
     }
 
-    if metadata.len() > MAX_FILE_BYTES {
-        return Err(Failure::new(
-            Kind::Usage,
-            format!("{name} has more than {MAX_FILE_BYTES} bytes"),
-        ));
+    files.push((input::name(path), input::read(path, MAX_FILE_BYTES)?));
+    if files.iter().map(|(_, bytes)| bytes.len()).sum::<usize>() > MAX_TOTAL_BYTES {
+        let cause = format!("the files are larger than {MAX_TOTAL_BYTES} bytes together");
+        return Err(Failure::new(Kind::Usage, cause).hint("pass the files of one cluster"));
     }
-
-    files.push((name.clone(), std::fs::read(path).map_err(failed)?));
     Ok(())
 }
 

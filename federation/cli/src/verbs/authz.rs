@@ -156,7 +156,7 @@ async fn check(
     )
 }
 
-/// Requests a page that earlier releases have only with sidecars.
+/// Requests a page that agents of release 0.5 have only with sidecars.
 async fn page(agent: &Agent<'_>, path: &str) -> Result<String, Failure> {
     agent.page(path).await.map_err(explain_missing_page)
 }

@@ -13,7 +13,6 @@ mod sign;
 mod verify;
 
 use std::error::Error;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -37,6 +36,7 @@ pub use self::verify::verify;
 use crate::arguments::{CaCommand, CaOwnerArgs, Format};
 use crate::client::error_chain;
 use crate::failure::{Failure, Kind};
+use crate::input;
 use crate::output::{Report, note, print, write};
 
 const DAY_SECONDS: u64 = 24 * 3600;
@@ -235,30 +235,7 @@ fn lifetime(days: u64) -> Lifetime {
 
 /// Reads a PEM, DER or other text file of at most [`MAX_FILE_BYTES`]; `-` is standard input.
 pub(crate) fn read(path: &Path) -> Result<Zeroizing<String>, Failure> {
-    let failed = |cause: String| {
-        Failure::new(
-            Kind::Usage,
-            format!("cannot read {}: {cause}", path.display()),
-        )
-    };
-
-    let source: Box<dyn Read> = if path == Path::new("-") {
-        Box::new(std::io::stdin())
-    } else {
-        Box::new(std::fs::File::open(path).map_err(|error| failed(error.to_string()))?)
-    };
-
-    let mut bytes = Vec::new();
-    source
-        .take(MAX_FILE_BYTES + 1)
-        .read_to_end(&mut bytes)
-        .map_err(|error| failed(error.to_string()))?;
-
-    if bytes.len() as u64 > MAX_FILE_BYTES {
-        return Err(failed(format!("it is larger than {MAX_FILE_BYTES} bytes")));
-    }
-
-    text_of_file(bytes).map_err(|error| failed(error.to_string()))
+    text_of_file(input::read(path, MAX_FILE_BYTES)?).map_err(|error| input::unreadable(path, error))
 }
 
 /// A failure with an error and its causes in one line.

@@ -83,8 +83,7 @@ pub async fn check(client: &Client, options: Options) -> Result<Check, Failure> 
             .iter()
             .all(|finding| finding.severity != Severity::Critical)
     {
-        let (catalog, status) =
-            tokio::try_join!(client.catalog(None), client.call(client.admin.status()))?;
+        let (catalog, status) = tokio::try_join!(client.catalog(None), client.status())?;
         // Servers with intermediate CAs need the offline key or cert-manager instead.
         if status.intermediates.is_empty() {
             check.recovery_risks = recovery::without_secret(&catalog);
@@ -101,7 +100,6 @@ pub async fn check(client: &Client, options: Options) -> Result<Check, Failure> 
         // The call of a lower role would appear as a denial in the audit log.
         let mut tokens = Vec::new();
         if user_of(&client.certificate.identity).is_none_or(|user| user.role == UserRole::Admin) {
-            // Early builds of release 0.1 do not list tokens.
             tokens = client.admin.tokens().await.unwrap_or_default().tokens;
         }
         let has_joined = |cluster: &String| view.clusters.keys().any(|id| id.as_str() == cluster);

@@ -13,7 +13,7 @@ mod unseen_requests;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use federation_api::federation::{self as wire, DrainRequest, StartDrainRequest};
+use federation_api::federation::DrainRequest;
 use federation_model::failover::Stranded;
 use federation_model::{
     Cluster, ClusterId, DrainOptions, DrainScope, FederationView, Gateway, Traffic,
@@ -27,7 +27,7 @@ pub use self::request::Request;
 pub use self::status::{DrainStatus, Drained};
 use super::{audit, simulate};
 use crate::arguments::{ConnectionArgs, DrainArgs, DrainTarget, Format, UndrainArgs};
-use crate::client::{Client, outdated_servers};
+use crate::client::Client;
 use crate::confirmation::{Confirmation, unconfirmed_clusters};
 use crate::failure::{Failure, Kind};
 use crate::output::{note, print};
@@ -57,7 +57,7 @@ pub async fn drain(
     let request = Request {
         scope: arguments.scope.to_scope(),
         options,
-        is_fence: arguments.is_fence(),
+        is_fence: arguments.fence,
         force: arguments.force,
         ..resolve(connection, &arguments.target, Traffic::NONE, arguments.over).await?
     };
@@ -75,17 +75,8 @@ pub async fn drain(
 }
 
 async fn preview(client: &Client, request: &Request, format: Format) -> Result<(), Failure> {
-    let mut catalog = simulate::inputs(client, None).await?;
-    if let Some(is_fence) = request.is_fence {
-        catalog.drains_are_last_resort = !is_fence;
-    }
-
-    if catalog.drains.is_none() && request.needs_start_drain() {
-        return Err(outdated_servers());
-    }
-
+    let catalog = simulate::inputs(client, None).await?;
     let preview = Preview::new(&catalog, request)?;
-    request.warning(&catalog.view).into_iter().for_each(note);
     print(&preview, format)?;
 
     preview.to_result()
@@ -188,7 +179,7 @@ pub fn options(arguments: &DrainArgs) -> Result<DrainOptions, Failure> {
     };
 
     if !options.is_default()
-        || arguments.is_fence().is_some()
+        || arguments.fence
         || arguments.dry_run
         || arguments.scope.to_scope() != DrainScope::Cluster
     {
@@ -288,41 +279,21 @@ pub fn owner(view: &FederationView, address: SocketAddr) -> Result<ClusterId, Fa
 
 /// Sends the request, and returns the revision that contains it.
 pub async fn start(client: &Client, request: &Request) -> Result<u64, Failure> {
-    let cluster = request.cluster.to_string();
-    let percent = u32::from(request.traffic.get());
-    let over_seconds = request.over_seconds;
-    let force = request.force;
-
-    let response = if request.needs_start_drain() {
-        let scope = request.scope.to_string();
-        let options = Some(wire::DrainOptions {
-            fence: request.is_fence,
-            ..(&request.options).into()
-        });
-        let request = StartDrainRequest {
-            cluster,
-            scope,
-            percent,
-            over_seconds,
-            force,
-            options,
-        };
-
-        client.call(client.admin.start_drain(&request)).await?
-    } else {
-        let gateway = request
-            .gateway
-            .map(|gateway| gateway.to_string())
-            .unwrap_or_default();
-
-        let request = DrainRequest {
-            cluster,
-            percent,
-            over_seconds,
-            force,
-            gateway,
-        };
-        client.call(client.admin.drain(&request)).await?
+    let response = match request.gateway {
+        Some(gateway) => {
+            let request = DrainRequest {
+                cluster: request.cluster.to_string(),
+                percent: request.traffic.get().into(),
+                over_seconds: request.over_seconds,
+                force: request.force,
+                gateway: gateway.to_string(),
+            };
+            client.call(client.admin.drain(&request)).await?
+        }
+        None => {
+            let request = request.to_start_drain();
+            client.call(client.admin.start_drain(&request)).await?
+        }
     };
 
     Ok(response.revision)
@@ -338,7 +309,6 @@ pub async fn wait(
     let mut progress = Progress::new(request, revision, until);
     let started = Instant::now();
     let mut printed = None;
-    let mut has_warned = false;
 
     let unobserved = |failure: Failure| {
         failure.hint(
@@ -348,10 +318,6 @@ pub async fn wait(
 
     loop {
         let mut catalog = client.catalog(None).await.map_err(unobserved)?;
-        if !std::mem::replace(&mut has_warned, true) {
-            request.warning(&catalog.view).into_iter().for_each(note);
-        }
-
         if progress.needs_connections(&catalog) {
             catalog.drains = client.drains().await.map_err(unobserved)?;
         }

@@ -31,7 +31,7 @@ pub struct DrainRow {
     pub target: Drained,
     /// Current share of the normal traffic, in percent.
     pub percent: u8,
-    /// The share at the end. Unknown for gateways, and with servers of a release before 0.3.
+    /// The share at the end. Unknown for gateways.
     pub target_percent: Option<u8>,
     /// When the traffic begins to return.
     pub expires_unix_millis: Option<u64>,
@@ -114,7 +114,6 @@ pub fn report(catalog: &CatalogView) -> DrainList {
     let listed = catalog
         .drains
         .iter()
-        .flatten()
         .map(|it| (Drained::new(&it.cluster, &it.scope, None), it));
 
     let listed: BTreeMap<_, _> = listed.collect();

@@ -42,8 +42,7 @@ pub async fn fetch(
     let page = page.map_err(|failure| match failure.kind() {
         Kind::NotFound => {
             let cause = format!("the agent of the cluster knows no Gateway {gateway}");
-            Failure::new(Kind::NotFound, cause)
-                .hint("list them: kubectl get gateways -A. Agents of older releases cannot explain Gateways")
+            Failure::new(Kind::NotFound, cause).hint("list them: kubectl get gateways -A")
         }
         _ => failure,
     })?;

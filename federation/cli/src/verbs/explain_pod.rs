@@ -47,10 +47,8 @@ pub struct ServicePortRoute {
     /// `DestinationRule shop/web`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sources: Vec<String>,
-    /// The HTTP routes, in the order in which they are tried. Absent if the agent has an older
-    /// release.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub rules: Option<Vec<Rule>>,
+    /// The HTTP routes, in the order in which they are tried.
+    pub rules: Vec<Rule>,
     /// The Deployment of the waypoint that applies these routes for ambient clients.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub waypoint: Option<String>,
@@ -92,7 +90,7 @@ pub async fn fetch(
         is_redirected(cluster, pod).await
     };
 
-    let mut routes = parse(&routes_page(&agent, service, pod, request).await?, request)?;
+    let mut routes = parse(&routes_page(&agent, service, pod, request).await?)?;
     if !request.is_present() {
         // For each named client, the agent also evaluates a default request.
         routes.iter_mut().for_each(|route| route.request = None);
@@ -115,8 +113,8 @@ pub async fn fetch(
     })
 }
 
-/// The routes as the pod sees them. An agent that does not know the pod, or has a release before
-/// 0.3, gets its namespace and labels.
+/// The routes as the pod sees them. An agent that does not know the pod gets its namespace and
+/// labels.
 async fn routes_page(
     agent: &Agent<'_>,
     service: &ServiceId,
@@ -167,15 +165,8 @@ async fn is_redirected(cluster: &KubectlArgs, pod: &str) -> bool {
 }
 
 /// Parses the page of the agent.
-pub fn parse(page: &str, request: &RequestArgs) -> Result<Vec<ServicePortRoute>, Failure> {
-    let routes: Vec<ServicePortRoute> =
-        serde_json::from_str(page).map_err(|error| proxy::other_version(&error))?;
-    if request.is_present() && routes.iter().any(|route| route.request.is_none()) {
-        let cause = "the agent of the cluster has an older release, which cannot explain requests";
-        return Err(Failure::new(Kind::Refused, cause)
-            .hint("update the agent to the release of this command"));
-    }
-    Ok(routes)
+pub fn parse(page: &str) -> Result<Vec<ServicePortRoute>, Failure> {
+    serde_json::from_str(page).map_err(|error| proxy::other_version(&error))
 }
 
 /// The cells of a target in a table.
@@ -216,7 +207,7 @@ impl Report for PodExplanation {
 
             let remark = match &route.waypoint {
                 Some(name) if self.ambient => format!(", through the waypoint {name}"),
-                None if self.ambient && route.rules.iter().any(|rules| !rules.is_empty()) => {
+                None if self.ambient && !route.rules.is_empty() => {
                     ", but ignores the routes: no waypoint serves all their destinations".to_owned()
                 }
                 _ => String::new(),
@@ -258,11 +249,7 @@ impl ServicePortRoute {
             table.to_text()
         };
 
-        let rules = match &self.rules {
-            Some(rules) => explain_request::rules_to_text(rules),
-            None => "The agent has an older release, which does not list HTTP routes\n".to_owned(),
-        };
-
+        let rules = explain_request::rules_to_text(&self.rules);
         if self.sources.is_empty() {
             return table + &rules;
         }

@@ -1,49 +1,53 @@
 //! `inject`: adds sidecars to manifests, as the webhook of the agent does for new pods.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Read;
 use std::path::Path;
 
-use agent_inject::manifest::inject_manifest;
+use agent_inject::manifest::{Injection, inject_manifest};
 use agent_inject::{ProxyUser, Settings, texts};
-use federation_model::Namespace;
+use agent_manifests::limits::MAX_FILE_BYTES;
+use agent_manifests::yaml::{self, Node};
+use agent_objects::source_state::Severity;
+use federation_model::{Namespace, printable};
+use federation_trust::pem::text_of_file;
 use serde_json::Value;
 
 use crate::arguments::{Format, InjectArgs, KubectlArgs};
 use crate::failure::{Failure, Kind};
 use crate::json::decode_lossy;
-use crate::kubectl;
 use crate::kubernetes::Object;
 use crate::output::{note, write};
+use crate::{input, kubectl};
+
+/// Maximum size of the file with the settings, in bytes.
+const MAX_SETTINGS_BYTES: u64 = 1024 * 1024;
 
 /// Reads manifests, adds the sidecars, and prints the result.
 pub async fn run(arguments: &InjectArgs, output: Format) -> Result<(), Failure> {
-    let documents = parse(&read(&arguments.filename)?)?;
+    let file = input::read(&arguments.filename, MAX_FILE_BYTES)?;
+    let documents = parse(&file, &input::name(&arguments.filename))?;
     let (settings, users) = match &arguments.settings {
-        Some(file) => (
-            parse_settings(&read(file)?, &file.display().to_string())?,
-            BTreeMap::new(),
-        ),
+        Some(path) => (read_settings(path)?, BTreeMap::new()),
         None => (
             published_settings(&arguments.cluster).await?,
             users(&arguments.cluster, &documents).await,
         ),
     };
 
-    write(inject(documents, &settings, &users, output)?.as_bytes())
+    write(inject(&file, documents, &settings, &users, output)?.as_bytes())
 }
 
-fn invalid(error: &dyn std::fmt::Display) -> Failure {
-    Failure::new(Kind::Usage, format!("cannot read the manifests: {error}"))
-}
-
-fn parse(manifests: &str) -> Result<Vec<Value>, Failure> {
-    serde_saphyr::from_multiple(manifests).map_err(|error| invalid(&error))
+fn parse(file: &[u8], name: &str) -> Result<Vec<Node>, Failure> {
+    yaml::documents(file).map_err(|error| {
+        let problem = error.into_problem(Severity::Error, name);
+        Failure::new(Kind::Usage, format!("cannot read the manifests: {problem}"))
+    })
 }
 
 /// The users that the namespaces of the documents prescribe. A pipeline may create a namespace
 /// later, or lack the permission to read it.
-async fn users(cluster: &KubectlArgs, documents: &[Value]) -> BTreeMap<String, ProxyUser> {
+async fn users(cluster: &KubectlArgs, documents: &[Node]) -> BTreeMap<String, ProxyUser> {
+    let documents: Vec<Value> = documents.iter().map(Node::to_json).collect();
     let items = documents
         .iter()
         .filter_map(|document| document.get("items")?.as_array())
@@ -74,56 +78,61 @@ async fn users(cluster: &KubectlArgs, documents: &[Value]) -> BTreeMap<String, P
     users
 }
 
+/// `documents` are those of `file`.
 fn inject(
-    documents: Vec<Value>,
+    file: &[u8],
+    documents: Vec<Node>,
     settings: &Settings,
     users: &BTreeMap<String, ProxyUser>,
     output: Format,
 ) -> Result<String, Failure> {
-    let mut texts = Vec::new();
-    for mut document in documents {
-        for injection in inject_manifest(&mut document, settings, users) {
-            match injection.result {
-                Ok(()) => {}
-                Err(reason) if reason.is_expected() => {}
-                Err(invalid) if invalid.rejects_pod() => {
-                    return Err(Failure::new(
-                        Kind::Usage,
-                        format!("{}: {invalid}", injection.object),
-                    ));
-                }
-                Err(reason) => note(format_args!(
-                    "{} gets no sidecar: {reason}",
-                    injection.object
-                )),
-            }
+    let mut injected = Vec::new();
+    for document in documents {
+        let mut value = document.to_json();
+        for injection in inject_manifest(&mut value, settings, users) {
+            report(&injection)?;
         }
-
-        texts.push(match output {
-            Format::Json => {
-                serde_json::to_string(&document).map_err(|error| invalid(&error))? + "\n"
-            }
-            Format::Table => serde_saphyr::to_string(&document).map_err(|error| invalid(&error))?,
-        });
+        injected.push((document, value));
     }
 
-    Ok(texts.join(if output == Format::Json { "" } else { "---\n" }))
+    match output {
+        Format::Json => {
+            let lines = injected.iter().map(|(_, value)| value.to_string() + "\n");
+            Ok(lines.collect())
+        }
+        Format::Table => yaml::rewrite(file, &injected).map_err(|error| {
+            Failure::new(
+                Kind::Refused,
+                format!("cannot write the manifests: {error}"),
+            )
+        }),
+    }
 }
 
-fn read(file: &Path) -> Result<String, Failure> {
-    let read = if file == Path::new("-") {
-        let mut text = String::new();
-        std::io::stdin().read_to_string(&mut text).map(|_| text)
-    } else {
-        std::fs::read_to_string(file)
+/// Fails if the webhook would reject the pod, and warns if the pod gets no sidecar.
+fn report(injection: &Injection) -> Result<(), Failure> {
+    let Err(reason) = &injection.result else {
+        return Ok(());
     };
 
-    read.map_err(|error| {
-        Failure::new(
-            Kind::Usage,
-            format!("cannot read {}: {error}", file.display()),
-        )
-    })
+    let object = printable::line(&injection.object);
+    let cause = reason.to_string();
+    let cause = printable::line(&cause);
+    if reason.is_expected() {
+        return Ok(());
+    }
+    if reason.rejects_pod() {
+        return Err(Failure::new(Kind::Usage, format!("{object}: {cause}")));
+    }
+
+    note(format_args!("{object} gets no sidecar: {cause}"));
+    Ok(())
+}
+
+fn read_settings(path: &Path) -> Result<Settings, Failure> {
+    let text = text_of_file(input::read(path, MAX_SETTINGS_BYTES)?)
+        .map_err(|error| input::unreadable(path, error))?;
+    parse_settings(&text, &input::name(path))
 }
 
 fn parse_settings(text: &str, source: &str) -> Result<Settings, Failure> {
@@ -135,9 +144,10 @@ fn parse_settings(text: &str, source: &str) -> Result<Settings, Failure> {
     })
 }
 
+/// The UID of the ConfigMap is the salt: it is random, and the same in each run.
 async fn published_settings(cluster: &KubectlArgs) -> Result<Settings, Failure> {
     let field = format!(
-        "jsonpath={{.data.{}}}",
+        "jsonpath={{.metadata.uid}} {{.data.{}}}",
         agent_inject::SETTINGS_FILE.replace('.', "\\.")
     );
 
@@ -151,13 +161,17 @@ async fn published_settings(cluster: &KubectlArgs) -> Result<Settings, Failure> 
         &field,
     ];
 
-    let text = kubectl::run(cluster.context.as_deref(), &get).await?;
+    let output = kubectl::run(cluster.context.as_deref(), &get).await?;
+    let (uid, text) = output.split_once(' ').unwrap_or_default();
     if text.is_empty() {
         return Err(Failure::new(Kind::Refused, "the cluster has no sidecars")
             .hint("enable them in the chart (sidecars.enabled=true), or give --settings FILE"));
     }
 
-    parse_settings(&text, "the ConfigMap isthmus-ca")
+    Ok(Settings {
+        salt: uid.to_owned(),
+        ..parse_settings(text, "the ConfigMap isthmus-ca")?
+    })
 }
 
 #[cfg(test)]
@@ -179,7 +193,14 @@ mod tests {
             },
         )]
         .into();
-        super::inject(parse(manifests)?, &settings(), &users, Format::Table)
+        let file = manifests.as_bytes();
+        super::inject(
+            file,
+            parse(file, "test")?,
+            &settings(),
+            &users,
+            Format::Table,
+        )
     }
 
     #[test]

@@ -20,7 +20,7 @@ use crate::setup::cluster_ca::ClusterCa;
 use crate::setup::probes::{self, Probe};
 use crate::setup::server::{self, Server};
 use crate::setup::target::TargetCluster;
-use crate::setup::{Manifests, agent, facts, inbound, problem, report_all, sealed_ca};
+use crate::setup::{Manifests, agent, facts, problem, report_all, sealed_ca};
 use crate::values::Values;
 
 /// A cluster that has joined.
@@ -49,7 +49,7 @@ struct Federation {
 impl Federation {
     async fn read(connection: &ConnectionArgs) -> Result<Self, Failure> {
         let client = Client::connect(connection).await?;
-        let name = client.call(client.admin.status()).await?.clusterset.parse();
+        let name = client.status().await?.clusterset.parse();
         let name = name.map_err(|error| {
             Failure::new(
                 Kind::Refused,
@@ -151,11 +151,6 @@ impl<'a> Join<'a> {
             target.agent_deployment(clusterset)
         )?;
         problems.extend(conflict(target, federation).await?);
-        problems.extend(inbound::needs_inbound(
-            &target.name,
-            &target.given,
-            &federation.catalog.view,
-        ));
         report_all(problems)?;
 
         let cluster_ca =
@@ -327,7 +322,7 @@ async fn peer(target: &TargetCluster<'_>, view: &FederationView) -> Option<(Clus
     let mut others: Vec<_> = others
         .filter_map(|(name, saved)| Some((view.clusters.get(name)?, saved)))
         .collect();
-    others.sort_by_key(|(other, _)| (other.has_no_inbound(), other.connectivity.is_none()));
+    others.sort_by_key(|(other, _)| other.has_no_inbound());
 
     for (Cluster { id: name, .. }, saved) in others {
         match facts::uid(&saved.access).await {

@@ -49,9 +49,7 @@ pub struct LinkRow {
 /// Reads the links from the catalog, and their present measurements.
 pub async fn fetch(client: &Client) -> Result<Latency, Failure> {
     let mut latency = report(&client.catalog(None).await?);
-    if let Some(measured) = client.call_if_supported(client.admin.links()).await? {
-        latency.add_measurements(measured)?;
-    }
+    latency.add_measurements(client.call(client.admin.links()).await?)?;
     Ok(latency)
 }
 

@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use agent_manifests::istio::is_mesh_api;
 use agent_manifests::verdict::Verdict;
+use agent_manifests::yaml;
+use federation_model::printable;
 use serde_json::Value;
 
 use super::analyze;
@@ -31,7 +33,7 @@ pub async fn run(arguments: &MigrateArgs, output: Format) -> Result<(), Failure>
     let migration = Migration::new(input);
     print(&migration, output)?;
 
-    let values = serde_saphyr::to_string(&migration.values)
+    let values = yaml::to_text(&migration.values)
         .map_err(|error| Failure::new(Kind::Refused, error.to_string()))?;
 
     if let Some(path) = &arguments.write_values {
@@ -42,7 +44,7 @@ pub async fn run(arguments: &MigrateArgs, output: Format) -> Result<(), Failure>
             "wrote the chart values; use them with: isthmus install -f {name}"
         ));
     } else if output != Format::Json {
-        write(format!("\nChart values:\n{values}").as_bytes())?;
+        write(format!("\nChart values:\n{}", printable::lines(&values)).as_bytes())?;
     }
 
     if let Some(first) = migration.unreadable.first() {
@@ -196,7 +198,7 @@ impl Report for Migration {
         lines.extend(
             self.warnings
                 .iter()
-                .map(|warning| format!("warning: {warning}")),
+                .map(|warning| format!("warning: {}", printable::line(warning))),
         );
 
         lines.extend(

@@ -45,7 +45,7 @@ pub struct Attempt {
 pub(super) struct Connection {
     #[serde(flatten)]
     pub(super) attempt: Attempt,
-    /// The address in the packets of the socket. Releases before 0.3 omit it.
+    /// The address in the packets of the socket. Absent if the probe cannot read it.
     pub(super) destination: Option<SocketAddr>,
 }
 

@@ -2,7 +2,6 @@
 
 mod witnesses;
 
-use std::io::{IsTerminal, stdin};
 use std::time::Duration;
 
 use federation_model::ClusterId;
@@ -40,7 +39,7 @@ pub(super) async fn run(
     let witnesses = Witnesses::read(connection).await?;
     let previous = check(&witnesses, arguments)?;
     if !arguments.force {
-        check_fence(&witnesses, arguments).await?;
+        check_fence(&witnesses, arguments)?;
     }
 
     let silent = witnesses.silent_exporters(service);
@@ -185,8 +184,8 @@ fn check(witnesses: &Witnesses, arguments: &PromoteArgs) -> Result<ActiveCluster
     Ok(previous.clone())
 }
 
-/// Fails or warns if the service is fenced in the cluster to promote.
-async fn check_fence(witnesses: &Witnesses, arguments: &PromoteArgs) -> Result<(), Failure> {
+/// Fails if the service is fenced in the cluster to promote.
+fn check_fence(witnesses: &Witnesses, arguments: &PromoteArgs) -> Result<(), Failure> {
     let PromoteArgs {
         service, cluster, ..
     } = arguments;
@@ -195,17 +194,10 @@ async fn check_fence(witnesses: &Witnesses, arguments: &PromoteArgs) -> Result<(
         return Ok(());
     }
 
-    let cause = format!("{service} is fenced in {cluster}, so all requests would fail");
-    if stdin().is_terminal() || witnesses.guards_promotions().await {
-        return Err(problem(
-            cause,
-            "end the fence with isthmus undrain, or use --force",
-        ));
-    }
-
-    // Release 0.4 had no such check, so a script can end the fence after the promotion.
-    note(format!("warning: {cause}"));
-    Ok(())
+    Err(problem(
+        format!("{service} is fenced in {cluster}, so all requests would fail"),
+        "end the fence with isthmus undrain, or use --force",
+    ))
 }
 
 /// `found` is the context through which the cluster's agent has answered.

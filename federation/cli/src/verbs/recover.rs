@@ -115,7 +115,7 @@ async fn read_survivors(
         own.read(Page::Stored),
         Survivors::read(&sources, Page::Stored)
     );
-    let next = "choose a cluster whose agent runs; for release 0.3, see docs/runbooks/backup.md";
+    let next = "choose a cluster whose agent runs";
     let first = first.map_err(|failure| failure.hint(next))?;
     let others = others
         .iter()

@@ -5,7 +5,7 @@ mod check_log;
 use std::process::Stdio;
 use std::time::Duration;
 
-use federation_model::{ClusterId, DrainOptions, Traffic};
+use federation_model::{ClusterId, Traffic};
 use serde::Serialize;
 use tokio::process::Command;
 use tokio::time::{Instant, sleep, timeout};
@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 pub use self::check_log::{AbortReason, CheckLog, Limits, PhaseSummary};
 use super::drain::{self, Request, Wait};
 use crate::arguments::RehearseArgs;
-use crate::client::{Client, NOT_UPGRADED};
+use crate::client::Client;
 use crate::failure::{Failure, Kind};
 use crate::output::{Report, Table, note};
 
@@ -135,17 +135,7 @@ async fn drain_with_expiry(
     let mut request = Request::new(cluster.clone(), Traffic::NONE, over);
     request.options.expires_after_ms = Some((over + hold + EXPIRY_MARGIN_SECONDS) * 1_000);
 
-    let revision = match drain::start(client, &request).await {
-        Err(failure) if failure.reason() == Some(NOT_UPGRADED) => {
-            note(format_args!(
-                "warning: a server has an earlier release, so the drain does not expire; if this command is killed, run: isthmus undrain {cluster}"
-            ));
-            request.options = DrainOptions::default();
-            drain::start(client, &request).await?
-        }
-        started => started?,
-    };
-
+    let revision = drain::start(client, &request).await?;
     drain::wait(client, &request, revision, Wait::Moved)
         .await
         .map(drop)

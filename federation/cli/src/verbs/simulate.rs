@@ -77,12 +77,11 @@ pub(super) async fn inputs(
     client: &Client,
     service: Option<&ServiceId>,
 ) -> Result<CatalogView, Failure> {
-    let (catalog, throughput, demand, drains, drains_are_last_resort) = tokio::join!(
+    let (catalog, throughput, demand, drains) = tokio::join!(
         client.catalog(None),
         client.throughput(None),
         client.demand(service),
-        client.drains(),
-        client.drains_are_last_resort()
+        client.drains()
     );
 
     let catalog = catalog?;
@@ -90,7 +89,6 @@ pub(super) async fn inputs(
         throughput,
         demand: demand?,
         drains: drains?,
-        drains_are_last_resort: drains_are_last_resort?,
         ..catalog
     })
 }
@@ -104,6 +102,16 @@ pub fn report(
     catalog: &CatalogView,
     scenario: &Scenario,
     service: Option<&ServiceId>,
+) -> Result<Simulation, Failure> {
+    report_with(catalog, scenario, service, false)
+}
+
+/// Same as [`report`]. With `is_fence`, the drains of the scenario are no last resort.
+pub(super) fn report_with(
+    catalog: &CatalogView,
+    scenario: &Scenario,
+    service: Option<&ServiceId>,
+    is_fence: bool,
 ) -> Result<Simulation, Failure> {
     if let Some(service) = service.filter(|service| !catalog.view.exports.contains_key(service)) {
         return Err(
@@ -125,11 +133,10 @@ pub fn report(
     let before = catalog.routing();
     let mut routing = before.clone();
     let mut stranded = BTreeSet::new();
-    let is_fence = !catalog.drains_are_last_resort;
 
     if !drains.is_empty() {
         // A new drain replaces one of the same scope, so that one does not count as complete.
-        let existing = catalog.drains.iter().flatten();
+        let existing = catalog.drains.iter();
         let kept = existing
             .filter(|it| !drains.contains(&&Event::Drained(it.cluster.clone(), it.scope.clone())));
         routing.complete_drains(kept.map(|it| (&it.cluster, &it.scope, &it.drain)));

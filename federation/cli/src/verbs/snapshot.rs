@@ -8,12 +8,13 @@ use std::io::{Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use federation_model::backup::{MAX_BYTES, RESTORE_FILE};
+use federation_model::backup::{MAGIC, MAX_BYTES, RESTORE_FILE};
 use federation_model::{Backup, Cluster};
 use serde::Serialize;
 
 use crate::client::{Client, error_chain};
 use crate::failure::{Failure, Kind};
+use crate::input;
 use crate::output::{Report, Table, format_unix_millis};
 
 const PARTIAL_FILE: &str = "restore.part";
@@ -156,20 +157,20 @@ pub fn restore(file: &Path, data_dir: &Path) -> Result<Restored, Failure> {
 }
 
 pub(super) fn read(file: &Path) -> Result<(Vec<u8>, Backup), Failure> {
-    let mut bytes = Vec::new();
-    let opened = File::open(file).map_err(|error| io_failure("read", file, &error))?;
+    let mut opened = input::open(file, MAX_BYTES)?;
+    let mut start = Vec::new();
     opened
-        .take(MAX_BYTES + 1)
-        .read_to_end(&mut bytes)
-        .map_err(|error| io_failure("read", file, &error))?;
+        .by_ref()
+        .take(MAGIC.len() as u64)
+        .read_to_end(&mut start)
+        .map_err(|error| input::unreadable(file, error))?;
 
-    if bytes.len() as u64 > MAX_BYTES {
-        let cause = format!(
-            "{} exceeds the maximum backup size of {MAX_BYTES} bytes",
-            file.display()
-        );
-        return Err(Failure::new(Kind::Usage, cause));
-    }
+    // The start is enough to reject any other input, however large it is.
+    let bytes = if start == MAGIC {
+        input::read_all(MAGIC.chain(opened), file, MAX_BYTES)?
+    } else {
+        start
+    };
 
     let backup = Backup::from_bytes(&bytes).map_err(|error| {
         Failure::new(
@@ -279,8 +280,7 @@ impl Report for Restored {
         format!(
             "backup of clusterset {} (revision {}) copied to {}\n\
              Repeat this on the other new servers, then start all of them.\n\
-             The agents return later removals, revocations, grants and fences. Other later drains end.\n\
-             Agents of release 0.3 return nothing: with only these, repeat all later changes.\n",
+             The agents return later removals, revocations, grants and fences. Other later drains end.\n",
             self.contents.clusterset,
             self.contents.revision,
             self.data_dir.display(),

@@ -121,7 +121,7 @@ pub struct ServerStats {
 
 /// Reads the status from one server, and then each server's own.
 pub async fn fetch(client: &Client) -> Result<Status, Failure> {
-    let mut first = client.call(client.admin.status()).await?;
+    let mut first = client.status().await?;
     add_own_clock(&mut first);
     let members = client.call(client.admin.members()).await?;
 
@@ -157,7 +157,6 @@ pub async fn fetch(client: &Client) -> Result<Status, Failure> {
 
 /// Compares the clock of this machine with a status that has just arrived.
 fn add_own_clock(status: &mut StatusResponse) {
-    // Servers of releases before 0.4 do not send their time.
     if let Some(reported) = status.time.take() {
         let offset_ms =
             UnixMillis::of(SystemTime::now()).offset_from(UnixMillis(status.now_unix_millis));

@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::client::Client;
-use crate::failure::{Failure, Kind};
+use crate::failure::Failure;
 use crate::output::{Report, Table, format_age, format_unix_millis};
 
 /// A new join token.
@@ -43,12 +43,6 @@ pub async fn create(
     let created = client
         .call(client.admin.create_token_with(cluster, options))
         .await?;
-    if options.replace && !created.replace {
-        let message = format!(
-            "the servers do not support --replace; upgrade them, or first run: isthmus clusters remove {cluster}"
-        );
-        return Err(Failure::new(Kind::Refused, message));
-    }
 
     let has_agent = client
         .catalog(None)
@@ -59,7 +53,7 @@ pub async fn create(
         token: created.token,
         expires_unix_millis: created.expires.0,
         ttl_seconds: options.ttl_seconds,
-        replace: created.replace,
+        replace: options.replace,
         has_agent,
     })
 }

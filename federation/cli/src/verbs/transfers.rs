@@ -87,9 +87,16 @@ impl From<wire::TransfersResponse> for TransferList {
     }
 }
 
+/// A region can begin with a dash, which a spreadsheet takes for a formula.
+fn csv_text(name: &str) -> String {
+    if name.starts_with('-') {
+        return format!("'{name}");
+    }
+    name.to_owned()
+}
+
 impl TransferList {
-    /// No cell needs quotes: the servers accept only letters, digits and `-_./` in these names, and
-    /// none begins like a formula.
+    /// No cell needs quotes: the servers accept only letters, digits and `-_./` in these names.
     pub fn to_csv(&self) -> String {
         let start = format_unix_millis(self.start_unix_millis);
         let end = format_unix_millis(self.end_unix_millis);
@@ -110,8 +117,9 @@ impl TransferList {
                 &row.server_region,
             ];
 
+            let names = names.map(csv_text).join(",");
             let counts = counts.map(|count| count.to_string()).join(",");
-            text.push_str(&format!("{start},{end},{},{counts}\n", names.join(",")));
+            text.push_str(&format!("{start},{end},{names},{counts}\n"));
         }
         text
     }

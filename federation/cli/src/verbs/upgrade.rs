@@ -2,6 +2,7 @@
 //! order.
 
 mod affected;
+mod defaults;
 mod paths;
 mod plan;
 mod sidecars;
@@ -10,11 +11,12 @@ mod versions;
 use std::path::PathBuf;
 use std::time::SystemTime;
 
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use self::affected::Effects;
+use self::defaults::ChangedDefault;
 use self::plan::Plan;
 use super::snapshot;
 use super::status::{self, ServerState};
@@ -32,8 +34,7 @@ use crate::setup::checks::Check;
 use crate::setup::facts::Facts;
 use crate::setup::helm::{Helm, Release, with_defaults};
 use crate::setup::rollout::{self, Until};
-use crate::setup::sealed_ca::{self, ClustersetCa};
-use crate::setup::{AGENT, GATEWAY, Progress, SERVER, agent, crds, problem, report_all};
+use crate::setup::{AGENT, GATEWAY, Progress, SERVER, agent, crds, problem, report_all, sealed_ca};
 
 /// The result of an upgrade.
 #[derive(Debug, Default, Serialize)]
@@ -44,6 +45,7 @@ pub(super) struct Upgraded {
     backup: Option<PathBuf>,
     /// Pods (`context: namespace/name`) that get the new sidecar when they are replaced.
     old_sidecars: Vec<String>,
+    changed_defaults: Vec<ChangedDefault>,
     #[serde(flatten)]
     effects: Effects,
     /// Only with `--dry-run`.
@@ -85,19 +87,29 @@ pub(super) async fn run(
     let Plan { servers, agents } = upgrade.plan(&clusters, &given).await?;
     paths::check(connection, &given, &agents).await?;
 
-    // This also validates all values before the first change.
-    let changes = servers.iter().chain(&agents);
-    let manifests = try_join_all(changes.map(|change| upgrade.verify(change))).await?;
+    // Before the dry runs, in which the chart stops for a default that needs a choice.
+    let changes = Vec::from_iter(servers.iter().chain(&agents));
+    let changed_defaults = upgrade.changed_defaults(&changes, &agents).await?;
+    let manifests = upgrade.verify_all(&changes).await?;
     let mut upgraded = Upgraded {
         version: VERSION,
         contexts: clusters.iter().map(|it| it.context.clone()).collect(),
+        changed_defaults,
         effects: upgrade.effects(&agents).await?,
         ..Upgraded::default()
     };
 
     if arguments.chart.dry_run {
-        upgraded.manifests = Some(manifests.concat());
+        upgraded.manifests = Some(manifests);
         return print(&upgraded, output);
+    }
+    let mut changed_defaults = upgraded.changed_defaults.iter();
+    if changed_defaults.any(ChangedDefault::weakens_fences) {
+        let failure = problem(
+            "a drain would stop being a fence by default, so nothing was upgraded",
+            "add --fence to each `isthmus drain` that must be a fence, and run this command again with --set server.drainsAreLastResort=true",
+        );
+        return stop(upgraded, output, failure);
     }
     if !arguments.force
         && let Some(failure) = reason_to_stop(&upgraded.effects)
@@ -143,7 +155,7 @@ fn stop(mut upgraded: Upgraded, output: Format, failure: Failure) -> Result<(), 
     Err(failure)
 }
 
-/// Gives the clusters of a release before 0.4 their encrypted copy of the CA.
+/// Writes the encrypted copy of the CA to each selected cluster that `home` has saved.
 async fn seal_ca(home: &Home, selected: &[Cluster]) -> Result<(), Failure> {
     let saved = home.load()?;
     let is_saved = |cluster: &&Cluster| {
@@ -154,18 +166,6 @@ async fn seal_ca(home: &Home, selected: &[Cluster]) -> Result<(), Failure> {
     };
 
     for cluster in selected.iter().filter(is_saved) {
-        let lacks_key =
-            !sealed_ca::key_file(home).exists() && ClustersetCa::in_home(home).is_some();
-        if lacks_key && !sealed_ca::exists_in(cluster).await? {
-            sealed_ca::save_key(home, None).await?;
-            note(format_args!(
-                "give {} to those on call: `isthmus recover` needs nothing else",
-                sealed_ca::key_file(home).display()
-            ));
-            note(
-                "drains remain fences, unless they have --no-fence; to change that default, set the chart value server.drainsAreLastResort=true",
-            );
-        }
         sealed_ca::store(home, cluster).await?;
     }
 
@@ -197,6 +197,23 @@ impl<'a> Upgrade<'a> {
         })
     }
 
+    /// Lists them on standard error, like the effects.
+    async fn changed_defaults(
+        &self,
+        all: &[&Change<'_>],
+        agents: &[Change<'_>],
+    ) -> Result<Vec<ChangedDefault>, Failure> {
+        let mut changed = defaults::of_servers(self.connection, all).await?;
+        for change in agents {
+            changed.extend(defaults::of_cluster(change).await?);
+        }
+
+        if !changed.is_empty() {
+            note(defaults::to_text(&changed));
+        }
+        Ok(changed)
+    }
+
     /// Lists them on standard error at once: the command can still stop, or print manifests.
     async fn effects(&self, agents: &[Change<'_>]) -> Result<Effects, Failure> {
         let mut all = Effects::default();
@@ -221,6 +238,21 @@ impl<'a> Upgrade<'a> {
         }
 
         Ok(all)
+    }
+
+    /// Validates all values before the first change. Fails with the problems of all releases.
+    async fn verify_all(&self, changes: &[&Change<'_>]) -> Result<String, Failure> {
+        let results = join_all(changes.iter().map(|change| self.verify(change))).await;
+
+        let mut manifests = String::new();
+        let mut problems = Vec::new();
+        for result in results {
+            match result {
+                Ok(text) => manifests.push_str(&text),
+                Err(failure) => problems.push(failure),
+            }
+        }
+        report_all(problems).map(|()| manifests)
     }
 
     /// Returns the manifests, if the API server accepts their new objects and their pods.

@@ -24,7 +24,7 @@ fn state(seconds: u64, percent: u8, open_connections: Option<u32>) -> CatalogVie
     catalog.view.revision = Revision(REVISION + seconds);
     cluster(&mut catalog, "west").traffic = Traffic::percent(percent);
 
-    let drains = Some(vec![listed("west", "*", open_connections)]);
+    let drains = vec![listed("west", "*", open_connections)];
     CatalogView {
         now: UnixMillis(seconds * 1_000),
         drains,
@@ -231,22 +231,11 @@ fn drain_waits_briefly_for_connections_that_can_be_reported() {
     let request = request("*");
     let start = || Progress::new(&request, REVISION, Wait::Settled);
     let mut progress = start();
-    let mut moved = state(10, 0, None);
+    let moved = state(10, 0, None);
     assert!(progress.needs_connections(&moved) && !progress.needs_connections(&state(9, 10, None)));
     assert!(!is_done(&mut progress, &moved));
     assert!(is_done(&mut progress, &state(13, 0, None)));
     assert!(is_done(&mut start(), &state(10, 0, Some(7))));
-
-    assert!(is_done(
-        &mut start(),
-        &CatalogView {
-            drains: None,
-            ..state(10, 0, None)
-        }
-    ));
-
-    cluster(&mut moved, "west").connectivity = None;
-    assert!(!start().needs_connections(&moved));
 }
 
 #[test]

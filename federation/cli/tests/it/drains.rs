@@ -13,6 +13,7 @@ use federation_cli::output::Report;
 use federation_cli::verbs::drain::{self, Preview, Request};
 use federation_cli::verbs::{clusters, drains, simulate};
 use federation_client::ClientError;
+use federation_model::release::UPGRADE_FIRST;
 use federation_model::testing::{self, parse};
 use federation_model::{Drain, DrainOptions, Export, ExportKind, Item, Traffic, UnixMillis};
 
@@ -70,6 +71,7 @@ fn drain_rejects_arguments_that_do_not_fit_together() {
         "--for 2h",
         "--abort-on-errors 1%",
         "--close-after 1s",
+        "--fence",
         "--dry-run",
     ] {
         assert!(options(&format!("west {flag}")).is_ok(), "{flag}");
@@ -90,26 +92,21 @@ fn drain_rejects_arguments_that_do_not_fit_together() {
 }
 
 #[test]
-fn only_scopes_and_options_need_upgraded_servers() {
-    let options = DrainOptions {
-        expires_after_ms: Some(60_000),
-        ..DrainOptions::default()
+fn drain_is_a_fence_only_on_request() {
+    let fence = |request: &Request| request.to_start_drain().options.unwrap().fence;
+    let fenced = Request {
+        is_fence: true,
+        ..request("*")
     };
+    let undrain = Request::new(parse("west"), Traffic::ALL, 10);
 
-    let requests = [
-        request("*"),
-        request("zone=a"),
-        Request {
-            options,
-            ..request("*")
-        },
-    ];
+    assert_eq!(fence(&request("*")), Some(false));
+    assert_eq!(fence(&fenced), Some(true));
+    assert_eq!(fence(&undrain), None);
+}
 
-    assert_eq!(
-        requests.map(|request| request.needs_start_drain()),
-        [false, true, true]
-    );
-
+#[test]
+fn server_that_lacks_a_call_must_be_upgraded_first() {
     let status = Box::new(tonic::Status::unimplemented(""));
     let last = Box::new(ClientError::Unavailable {
         server: "s1:7400".to_owned(),
@@ -122,22 +119,8 @@ fn only_scopes_and_options_need_upgraded_servers() {
     });
     assert_eq!(
         (failure.kind(), failure.next_step()),
-        (Kind::Refused, Some("upgrade the servers: isthmus upgrade"))
+        (Kind::Refused, Some(UPGRADE_FIRST))
     );
-}
-
-#[test]
-fn drain_of_a_service_names_the_clusters_that_ignore_it() {
-    let mut catalog = catalog(0, 0);
-    assert_eq!(request("shop/web").warning(&catalog.view), None);
-
-    cluster(&mut catalog, "east").connectivity = None;
-    let warning = request("shop/web").warning(&catalog.view).unwrap();
-    assert!(
-        warning.starts_with("warning: clients in east keep calling shop/web in west"),
-        "{warning}"
-    );
-    assert_eq!(request("*").warning(&catalog.view), None);
 }
 
 /// Whether the preview accepts the drain. `failover simulate` must agree.
@@ -193,7 +176,7 @@ fn preview_completes_the_drains_that_are_under_way() {
     assert!(accepts(&catalog, "*"));
 
     let accepted = Preview::new(&catalog, &request("zone=a")).unwrap();
-    catalog.drains = Some(vec![listed("east", "shop/web", None)]);
+    catalog.drains = vec![listed("east", "shop/web", None)];
     assert!(!accepts(&catalog, "*"));
 
     let forced = Preview::new(
@@ -221,19 +204,15 @@ fn preview_completes_the_drains_that_are_under_way() {
 #[test]
 fn preview_checks_a_drain_that_replaces_a_slower_drain() {
     let mut catalog = catalog(60, 30);
-    catalog.drains = Some(vec![
-        listed("east", "shop/web", None),
-        listed("west", "*", None),
-    ]);
+    catalog.drains = vec![listed("east", "shop/web", None), listed("west", "*", None)];
     assert!(!Preview::new(&catalog, &request("*")).unwrap().accepted);
 }
 
 #[test]
 fn preview_rejects_what_the_cluster_lacks() {
-    let mut catalog = catalog(0, 0);
-    cluster(&mut catalog, "west").connectivity = None;
+    let catalog = catalog(0, 0);
 
-    for scope in ["shop/cart", "zone=c", "zone=a"] {
+    for scope in ["shop/cart", "zone=c"] {
         assert_eq!(
             Preview::new(&catalog, &request(scope)).unwrap_err().kind(),
             Kind::Refused,
@@ -261,7 +240,6 @@ fn drains_and_clusters_list_each_kind_of_drain() {
     west.traffic = Traffic::percent(50);
     west.partial_traffic.insert(parse("zone=b"), Traffic::NONE);
 
-    let of_earlier_server = drains::report(&catalog).to_text();
     let mut whole = listed("west", "*", None);
     whole.drain.options = DrainOptions {
         expires_after_ms: Some(3_605_000),
@@ -275,11 +253,10 @@ fn drains_and_clusters_list_each_kind_of_drain() {
         listed("east", "zone=a", None),
         listed("west", "zone=b", Some(0)),
     ];
-    catalog.drains = Some([whole].into_iter().chain(parts).collect());
+    catalog.drains = [whole].into_iter().chain(parts).collect();
 
     let reports = [
         text_and_json(&drains::report(&catalog)),
-        of_earlier_server,
         clusters::report(&catalog).to_text(),
     ];
     insta::assert_snapshot!("lists", reports.join("\n"));

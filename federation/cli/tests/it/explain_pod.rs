@@ -1,7 +1,7 @@
 //! `explain --pod` with samples of the agent's page.
 
 use clap::Parser;
-use federation_cli::arguments::{Arguments, RequestArgs};
+use federation_cli::arguments::Arguments;
 use federation_cli::failure::{Failure, Kind};
 use federation_cli::output::Report;
 use federation_cli::verbs;
@@ -25,13 +25,6 @@ fn rule(number: u8, conditions: &str, action: &str) -> Value {
     json!({"source": source, "clients": "all clients", "conditions": conditions, "action": action})
 }
 
-fn request() -> RequestArgs {
-    RequestArgs {
-        path: Some("/cart?id=1".to_owned()),
-        ..RequestArgs::default()
-    }
-}
-
 #[test]
 fn explanation_lists_rules_or_follows_a_request() {
     let split = "75 % web.shop subset v1, 25 % subset v3";
@@ -51,12 +44,12 @@ fn explanation_lists_rules_or_follows_a_request() {
 
     let mut all = String::new();
 
-    for (request, evaluation, sidecar) in [
-        (RequestArgs::default(), &Value::Null, true),
-        (request(), &evaluation, true),
-        (request(), &evaluation, false),
+    for (evaluation, sidecar) in [
+        (&Value::Null, true),
+        (&evaluation, true),
+        (&evaluation, false),
     ] {
-        let routes = parse(&page(&rules, evaluation), &request).unwrap();
+        let routes = parse(&page(&rules, evaluation)).unwrap();
         let report = PodExplanation {
             pod: "shop/client".to_owned(),
             sidecar,
@@ -74,34 +67,6 @@ fn explanation_lists_rules_or_follows_a_request() {
     }
 
     insta::assert_snapshot!("explain_pod", all);
-}
-
-#[test]
-fn agent_of_an_older_release_lists_endpoints_only() {
-    let mut page: Value = serde_json::from_str(&page(&Value::Null, &Value::Null)).unwrap();
-    let port = page[0].as_object_mut().unwrap();
-    port.retain(|name, _| !["rules", "request"].contains(&name.as_str()));
-
-    let page = page.to_string();
-    let routes = parse(&page, &RequestArgs::default()).unwrap();
-    let report = PodExplanation {
-        pod: "shop/client".to_owned(),
-        sidecar: true,
-        ambient: false,
-        routes,
-    };
-
-    assert!(
-        report.to_text().contains("older release"),
-        "{}",
-        report.to_text()
-    );
-
-    let failure = parse(&page, &request()).unwrap_err();
-    assert!(
-        failure.to_string().contains("update the agent"),
-        "{failure}"
-    );
 }
 
 async fn run(arguments: &[&str]) -> Failure {

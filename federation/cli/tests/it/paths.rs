@@ -12,8 +12,8 @@ use federation_model::failover::scenario::Scenario;
 use federation_model::testing::{self, parse};
 use federation_model::{Cluster, FederationView, Item};
 
-/// `old` has an earlier release. `shop` has no inbound address, and shares its network with
-/// `depot`. `south` relays for `shop` and `west`, which export a service each.
+/// `shop` has no inbound address, and shares its network with `depot`. `south` relays for `shop`
+/// and `west`, which export a service each.
 fn catalog() -> CatalogView {
     let public = |cluster, address| Cluster {
         gateways: vec![testing::gateway(address)],
@@ -39,7 +39,6 @@ fn catalog() -> CatalogView {
             "10.0.0.6:15443",
         ),
         public(testing::with_relays("east", &[]), "192.0.2.1:15443"),
-        public(testing::cluster("old"), "192.0.2.2:15443"),
         private(testing::behind_nat("shop", &["south"]), "10.0.0.5:15443"),
         public(testing::relay("south"), "192.0.2.3:15443"),
         private(
@@ -91,7 +90,7 @@ fn explain(catalog: &CatalogView, service: &str, from: &str) -> Explanation {
 #[test]
 fn clusters_shows_inbound_addresses_relays_and_private_gateways() {
     let report = clusters::report(&catalog());
-    let shop = serde_json::to_string_pretty(&report.clusters[3]).unwrap();
+    let shop = serde_json::to_string_pretty(&report.clusters[2]).unwrap();
     insta::assert_snapshot!("clusters", format!("{}\n{shop}", report.to_text()));
 }
 
@@ -129,8 +128,13 @@ fn explain_offers_no_unreachable_relay_as_standby() {
 }
 
 #[test]
-fn explain_fails_for_an_earlier_release_and_an_exporter_behind_nat() {
-    let report = explain(&catalog(), "demo/till", "old");
+fn explain_fails_between_two_clusters_behind_nat_without_a_relay() {
+    let mut catalog = catalog();
+    let plant = testing::behind_nat("plant", &[]);
+    catalog.view.upsert(Item::Cluster(plant));
+    catalog.view.clusters.remove(&parse("south"));
+
+    let report = explain(&catalog, "demo/till", "plant");
     assert_eq!(
         (report.outcome, report.ports[0].order[0].share),
         (Outcome::NoUsableExporter, 0)
@@ -152,7 +156,7 @@ fn simulate_moves_a_cut_link_to_the_relay_or_fails() {
     let route = serde_json::to_string_pretty(&relayed.moves[0]).unwrap();
     insta::assert_snapshot!("simulation", format!("{}\n{route}", relayed.to_text()));
 
-    for events in ["cut(old,west)", "cut(east,west), cut(south,east)"] {
+    for events in ["cut(south,west)", "cut(east,west), cut(south,east)"] {
         let failure = simulate(events).unwrap().to_result().unwrap_err();
         assert_eq!(
             failure.cause(),

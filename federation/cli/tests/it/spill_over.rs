@@ -2,15 +2,11 @@
 
 use std::sync::Arc;
 
-use federation_api::convert::traffic::import_to_wire;
-use federation_api::federation::{CallerTraffic, TrafficResponse};
 use federation_cli::catalog::CatalogView;
-use federation_cli::client::demand_from_traffic;
 use federation_cli::output::Report;
 use federation_cli::verbs::{explain, simulate};
 use federation_model::export::Locality;
 use federation_model::testing::{self, parse};
-use federation_model::traffic::TrafficStats;
 use federation_model::{
     Cluster, Export, FederationView, Item, Rate, Revision, Traffic, UnixMillis,
 };
@@ -85,40 +81,6 @@ fn simulate_assumes_equal_traffic_without_calls() {
             .map(|it| (it.before, it.after, it.calls_per_second_after)),
     );
     assert_eq!(shares, [(500, 0, None), (500, 1_000, None)]);
-}
-
-#[test]
-fn demand_of_an_earlier_server_is_the_sum_over_all_exporters() {
-    let calls = [(Some("east"), 450), (Some("west"), 100), (None, 50)].map(|(target, requests)| {
-        let stats = TrafficStats {
-            requests,
-            ..TrafficStats::default()
-        };
-        import_to_wire((&(parse("shop/web"), target.map(parse)), &stats))
-    });
-
-    let east = CallerTraffic {
-        edges: Vec::new(),
-        unavailable: Vec::new(),
-        caller: "east".to_owned(),
-        interval_millis: 5_000,
-        calls: calls.into(),
-    };
-
-    let demand = demand_from_traffic(TrafficResponse {
-        callers: vec![east],
-        ..TrafficResponse::default()
-    })
-    .unwrap();
-
-    assert_eq!(
-        demand,
-        [(
-            parse("shop/web"),
-            [(parse("east"), Rate::per_second(120))].into()
-        )]
-        .into()
-    );
 }
 
 fn explain(catalog: &CatalogView) -> explain::Explanation {

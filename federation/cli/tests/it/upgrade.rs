@@ -11,7 +11,7 @@ version*) echo v3.19.0;;
 *--show-only*) echo '{"kind": "ConfigMap", "data": {"agent.toml": "[sidecars]"}}';;
 template*) echo 'values: {}';;
 *'get metadata isthmus-server'*) echo 'release: not found' >&2; exit 1;;
-*'get metadata'*) echo '{"version": "0.1.0"}';;
+*'get metadata'*) echo '{"version": "0.5.0"}';;
 *'get values'*) echo '{"cluster": "east", "sidecars": {"enabled": true}}';;
 *--dry-run=server*) echo '{"manifest": "kind: Deployment"}';;"#;
 

@@ -59,12 +59,10 @@ fn truncated_file_is_reported_as_damaged() {
     for length in 0..bytes.len() {
         std::fs::write(store.path(), &bytes[..length]).unwrap();
         let error = store.load().unwrap_err();
-        let expected = if length < MAGIC.len() {
-            "is not a saved view"
-        } else {
-            "is damaged"
-        };
-        assert!(error.to_string().contains(expected), "{length}: {error}");
+        assert!(
+            error.to_string().contains("is damaged"),
+            "{length}: {error}"
+        );
     }
 }
 
@@ -90,15 +88,25 @@ fn files_of_other_clusters_and_later_versions_are_rejected() {
     let mut bytes = std::fs::read(store.path()).unwrap();
     bytes[MAGIC.len()] = VERSION + 1;
     std::fs::write(store.path(), &bytes).unwrap();
-    assert!(
-        matches!(store.load(), Err(LoadError::UnsupportedVersion { found, .. }) if found == VERSION + 1)
-    );
+    assert!(matches!(
+        store.load(),
+        Err(LoadError::File(StateFileError::NewerVersion {
+            found: 2,
+            ..
+        }))
+    ));
 
     std::fs::write(store.path(), b"apiVersion: v1").unwrap();
-    assert!(matches!(store.load(), Err(LoadError::UnknownFormat(_))));
+    assert!(matches!(
+        store.load(),
+        Err(LoadError::File(StateFileError::Damaged { .. }))
+    ));
     std::fs::remove_file(store.path()).unwrap();
     std::fs::create_dir(store.path()).unwrap();
-    assert!(matches!(store.load(), Err(LoadError::File(_))));
+    assert!(matches!(
+        store.load(),
+        Err(LoadError::File(StateFileError::File(_)))
+    ));
 }
 
 #[test]
@@ -111,7 +119,10 @@ fn file_with_other_content_cannot_be_decoded() {
     bytes.extend_from_slice(&Sha256::digest(&body));
     bytes.extend_from_slice(&body);
     std::fs::write(store.path(), bytes).unwrap();
-    assert!(matches!(store.load(), Err(LoadError::Decode { .. })));
+    assert!(matches!(
+        store.load(),
+        Err(LoadError::File(StateFileError::Damaged { .. }))
+    ));
 }
 
 proptest! {

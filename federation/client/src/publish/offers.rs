@@ -12,7 +12,7 @@ use federation_model::{Bundle, Export, ServiceId};
 const MAX_EXPORTS: usize = 256;
 
 /// The offers of one stream.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Offers {
     /// Offers that are not sent yet, by number.
     pending: BTreeMap<usize, Vec<ServiceId>>,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use federation_api::federation as wire;
 use federation_model::sorted_lookup::SortedLookup;
-use federation_model::{Export, ExportPatch, Generation, PatchSupport, ServiceId, UnixMillis};
+use federation_model::{Export, ExportPatch, Generation, ServiceId, UnixMillis};
 use tokio::sync::watch;
 use wire::publish_request::Message as Request;
 
@@ -46,10 +46,8 @@ pub(super) struct Tracker {
     queue: SendQueue,
     /// None until the server has accepted the hello of this stream.
     offers: Option<Offers>,
-    /// The last version of each export that this stream has sent or found on the servers. None
-    /// unless the server accepts patches.
-    bases: Option<BTreeMap<ServiceId, Base>>,
-    patch_support: PatchSupport,
+    /// The last version of each export that this stream has sent or found on the servers.
+    bases: BTreeMap<ServiceId, Base>,
     rejected: BTreeSet<QueuedItem>,
     /// Number of messages without a response.
     unanswered: usize,
@@ -93,8 +91,7 @@ impl Tracker {
             entries,
             queue: SendQueue::default(),
             offers: None,
-            bases: None,
-            patch_support: PatchSupport::None,
+            bases: BTreeMap::new(),
             rejected: BTreeSet::new(),
             unanswered: 0,
             unanswered_hellos: 0,
@@ -112,7 +109,7 @@ impl Tracker {
         self.rejected.clear();
         self.queue.clear();
         self.offers = None;
-        self.bases = None;
+        self.bases.clear();
         self.queue.push(QueuedItem::Hello);
 
         // The sync point withdraws all exports that this stream does not mention.
@@ -134,42 +131,19 @@ impl Tracker {
         });
     }
 
-    /// Queues all items after the first hello of a stream: as offers if the server supports them,
-    /// otherwise in full with their previous generations. The bundle goes first, so that clients of
-    /// an export can verify its cluster.
-    fn hello_accepted(&mut self, features: &[i32]) {
-        let supports = |feature: wire::Feature| features.contains(&feature.into());
-        self.bases = supports(wire::Feature::Patch).then(BTreeMap::new);
-        self.patch_support = PatchSupport::new(
-            supports(wire::Feature::Patch),
-            supports(wire::Feature::AddressPatch),
-        );
-
+    /// Offers all items after the first hello of a stream.
+    fn hello_accepted(&mut self) {
         let exported = self
             .entries
             .iter()
             .filter(|(_, entry)| entry.export.is_some());
         let services: Vec<ServiceId> = exported.map(|(id, _)| id.clone()).collect();
 
-        if supports(wire::Feature::Offer) {
-            let (offers, numbers) = Offers::new(services);
-            self.offers = Some(offers);
-            for number in numbers {
-                self.queue.push(QueuedItem::Offer(number));
-            }
-            return;
+        let (offers, numbers) = Offers::new(services);
+        self.offers = Some(offers);
+        for number in numbers {
+            self.queue.push(QueuedItem::Offer(number));
         }
-
-        self.offers = Some(Offers::default());
-        if self.publication.bundle.is_some() {
-            self.queue.push(QueuedItem::Bundle);
-        }
-
-        for id in services {
-            self.queue.push(QueuedItem::Export(id));
-        }
-
-        self.queue.push(QueuedItem::SyncPoint);
     }
 
     /// Queues the differences to a new publication.
@@ -317,7 +291,6 @@ impl Tracker {
                                 ..Export::clone(&export)
                             },
                             base,
-                            self.patch_support,
                         ),
                         None => Request::Remove(wire::RemoveExport {
                             service: Some((&id).into()),
@@ -336,18 +309,16 @@ impl Tracker {
 
     /// Sets or removes the base for the next patch of an export, and returns the last one.
     fn replace_base(&mut self, id: &ServiceId, base: Option<Base>) -> Option<Base> {
-        let bases = self.bases.as_mut()?;
         match base {
-            Some(base) => bases.insert(id.clone(), base),
-            None => bases.remove(id),
+            Some(base) => self.bases.insert(id.clone(), base),
+            None => self.bases.remove(id),
         }
     }
 }
 
-fn put_or_patch(export: &Export, base: Option<Base>, support: PatchSupport) -> Request {
-    let patch = base.and_then(|(generation, base)| {
-        Some((generation, ExportPatch::between(&base, export, support)?))
-    });
+fn put_or_patch(export: &Export, base: Option<Base>) -> Request {
+    let patch = base
+        .and_then(|(generation, base)| Some((generation, ExportPatch::between(&base, export)?)));
 
     match patch {
         Some((base, patch)) => Request::Patch(wire::ExportPatch {

@@ -206,8 +206,9 @@ impl Assembler {
         }
     }
 
-    /// Whether a snapshot is older than the published view. Early servers send no incarnation;
-    /// their snapshots are always accepted after one that had an incarnation.
+    /// Whether a snapshot is older than the published view. A catalog that is older than
+    /// incarnations has none, so its snapshots are always accepted after one that had an
+    /// incarnation.
     fn is_outdated(&self, incarnation: Incarnation, revision: Revision) -> bool {
         match incarnation.cmp(&self.published.incarnation) {
             Ordering::Less => incarnation != Incarnation(0),

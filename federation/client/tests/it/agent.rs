@@ -160,6 +160,7 @@ async fn agent_publishes_exports_and_watches_the_catalog() {
     let published = federation.requests(|requests| requests.published.clone());
     let expected = [
         "hello",
+        "offer",
         "put demo/a",
         "put demo/b",
         "sync",
@@ -201,7 +202,6 @@ async fn agent_resumes_its_streams_on_another_server() {
 #[tokio::test]
 async fn reconnected_agent_sends_only_changed_exports() {
     let federation = Federation::new();
-    federation.configure(|behavior| behavior.supports_offers = true);
     let one = federation.start(1).await;
     let two = federation.start(2).await;
     let agent = Agent::start(&federation, servers(&[&one, &two]), &["a", "b"]);

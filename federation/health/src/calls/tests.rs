@@ -229,3 +229,16 @@ fn link_is_down_if_another_cluster_reaches_the_exporter() {
     setup.unreachable("south", "west", 8);
     assert_eq!(setup.health().1, Some(Cause::GatewaysUnreachable));
 }
+
+#[test]
+fn full_gateway_is_the_cause_instead_of_the_endpoints() {
+    let mut setup = Setup::new();
+    let targets = [(testing::parse("west"), UnixMillis(7))].into();
+    setup.signals("east").failing_targets = [(testing::parse("demo/echo"), targets)].into();
+    assert_eq!(setup.health().1, Some(Cause::ConnectionsFail));
+
+    let limit = (FailureKind::GatewayLimitReached, vec!["limit".to_owned()]);
+    setup.signals("west").failures = [limit].into();
+    let (_, cause, clusters, _) = setup.health();
+    assert_eq!((cause, &*clusters), (Some(Cause::GatewayFull), "west"));
+}

@@ -116,23 +116,15 @@ fn missing_path_is_reported_with_its_cause_and_remedy() {
         ..testing::cluster("east")
     };
 
-    for (east, relays, code, text) in [
-        (
-            testing::cluster("east"),
-            &["south"][..],
-            "caller_outdated",
-            "the release of east cannot reach west (no inbound address): traffic fails for demo/echo; upgrade east",
-        ),
+    for (east, code, text) in [
         (
             testing::behind_nat("east", &["south"]),
-            &[],
             "no_relay",
             "no relay leads from east to west, and neither side has an inbound address: traffic fails for demo/echo; name a relay in \
              connectivity.relays of west",
         ),
         (
             no_internal_port,
-            &[],
             "no_internal_port",
             "the east-west gateways of east have no internal port to reach west (no inbound address): traffic fails for \
              demo/echo; configure the port, or name a relay in connectivity.relays of west",
@@ -140,7 +132,7 @@ fn missing_path_is_reported_with_its_cause_and_remedy() {
     ] {
         let found = problems(
             east,
-            testing::behind_nat("west", relays),
+            testing::behind_nat("west", &[]),
             FailoverInputs::default(),
         );
         assert_eq!(found, [(Severity::Critical, code, text.to_owned())]);
@@ -214,11 +206,10 @@ fn named_relay_must_exist_and_opt_in() {
     let mut hidden = testing::relay("hidden");
     hidden.connectivity.get_or_insert_default().no_inbound = true;
 
-    let shop = testing::behind_nat("shop", &["east", "gone", "hidden", "old", "shop", "south"]);
+    let shop = testing::behind_nat("shop", &["east", "gone", "hidden", "shop", "south"]);
     let others = [
         testing::with_relays("east", &[]),
         hidden,
-        testing::cluster("old"),
         testing::relay("south"),
     ];
 
@@ -226,7 +217,6 @@ fn named_relay_must_exist_and_opt_in() {
         "east has not opted in; set connectivity.relay there",
         "no cluster named gone has joined; correct connectivity.relays",
         "hidden lacks an inbound address or an internal port; add it, or name another relay",
-        "old has an earlier release; upgrade it",
     ];
     assert_eq!(unusable_relays(&shop, &by_id(others)), expected);
 }

@@ -87,7 +87,8 @@ impl Problem {
                 kind:
                     FailureKind::NodeUnreachable
                     | FailureKind::ReplicasShareNode
-                    | FailureKind::ZoneWithoutGateway,
+                    | FailureKind::ZoneWithoutGateway
+                    | FailureKind::GatewayLimitReached,
                 ..
             }) => "kubectl -n isthmus-system get pods -o wide".to_owned(),
             Self::Local(_) | Self::AgentOutdated { .. } => {

@@ -33,7 +33,7 @@ impl Cluster {
         self.drains = drains;
     }
 
-    /// Its drains. Servers of release 0.3 send only the present values, which then stay constant.
+    /// Its drains. A view that release 0.3 has saved has only the present values, which then stay constant.
     pub fn scheduled_drains(&self) -> BTreeMap<DrainScope, Drain> {
         let mut drains = self.drains.clone();
         for scope in std::iter::once(&DrainScope::Cluster).chain(self.partial_traffic.keys()) {

@@ -1,7 +1,7 @@
 use super::*;
 use crate::testing::{self, parse};
 
-/// `old` has an earlier release. `shop` and `depot` share a network, in which `depot` has a private
+/// `old` was stored without a connectivity. `shop` and `depot` share a network, in which `depot` has a private
 /// address.
 fn clusters() -> SharedMap<ClusterId, Cluster> {
     let mut depot = Cluster {

@@ -11,28 +11,6 @@ use super::{EndpointId, EndpointList};
 use crate::endpoint::Endpoint;
 use crate::export::Export;
 
-/// Which patches a receiver can apply.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum PatchSupport {
-    /// It needs whole exports.
-    None,
-    /// Patches of endpoint lists.
-    Lists,
-    /// Also patches of the addresses of headless exports.
-    ListsAndAddresses,
-}
-
-impl PatchSupport {
-    /// Combines what a peer has announced.
-    pub fn new(accepts_patches: bool, accepts_address_patches: bool) -> Self {
-        match (accepts_patches, accepts_address_patches) {
-            (false, _) => Self::None,
-            (true, false) => Self::Lists,
-            (true, true) => Self::ListsAndAddresses,
-        }
-    }
-}
-
 /// What a patch can replace in an export.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum EndpointKey {
@@ -57,17 +35,13 @@ pub struct ExportPatch {
 
 impl ExportPatch {
     /// The patch from `old` to `new`. `None` if the receiver needs the whole export.
-    pub fn between(old: &Export, new: &Export, support: PatchSupport) -> Option<Self> {
-        Self::of(new, old.changed_endpoints(new)?, support)
+    pub fn between(old: &Export, new: &Export) -> Option<Self> {
+        Self::of(new, old.changed_endpoints(new)?)
     }
 
     /// The patch to `new` from any version that differs at most in the `changed` endpoints. `None`
     /// if the receiver needs the whole export.
-    pub fn of(
-        new: &Export,
-        changed: impl IntoIterator<Item = EndpointKey>,
-        support: PatchSupport,
-    ) -> Option<Self> {
+    pub fn of(new: &Export, changed: impl IntoIterator<Item = EndpointKey>) -> Option<Self> {
         let mut ids = BTreeSet::new();
         let mut addresses = BTreeSet::new();
         for key in changed {
@@ -79,11 +53,9 @@ impl ExportPatch {
 
         // A patch names each address twice, so it could exceed the size limit of an export if most
         // addresses change.
-        let patches_addresses = support == PatchSupport::ListsAndAddresses
-            && addresses.len() < new.endpoints.len() / 2
-            && new.endpoints.is_sorted();
-        let patches_list = support != PatchSupport::None && new.endpoint_list.is_some();
-        if !patches_addresses && !patches_list {
+        let patches_addresses =
+            addresses.len() < new.endpoints.len() / 2 && new.endpoints.is_sorted();
+        if !patches_addresses && new.endpoint_list.is_none() {
             return None;
         }
 

@@ -61,15 +61,14 @@ proptest! {
     #[test]
     fn address_patch_turns_the_old_export_into_the_new_one(old in headless_exports(), mut new in headless_exports()) {
         new.endpoints.sort();
-        let patch = ExportPatch::between(&old, &new, PatchSupport::ListsAndAddresses).unwrap();
+        let patch = ExportPatch::between(&old, &new).unwrap();
         prop_assert_eq!(patch.apply(&old), Some(new.clone()));
         prop_assert_eq!(patch.apply(&new), Some(new.clone()), "a second application changes nothing");
-        prop_assert_eq!(ExportPatch::between(&old, &new, PatchSupport::Lists), None);
     }
 
     #[test]
     fn patch_turns_the_old_export_into_the_new_one(old in exports(), new in exports()) {
-        let patch = ExportPatch::between(&old, &new, PatchSupport::Lists).unwrap();
+        let patch = ExportPatch::between(&old, &new).unwrap();
         let stored = rmp_serde::to_vec_named(&patch).unwrap();
         let patch: ExportPatch = rmp_serde::from_slice(&stored).unwrap();
         prop_assert_eq!(patch.apply(&old), Some(new.clone()));
@@ -82,13 +81,9 @@ fn patch_does_not_grow_with_the_service() {
     let bytes = |count: u64| {
         let with_first =
             |state| export((0..count).map(|id| (id, (if id == 0 { state } else { 0 }, "v1"))));
-        rmp_serde::to_vec_named(&ExportPatch::between(
-            &with_first(0),
-            &with_first(2),
-            PatchSupport::Lists,
-        ))
-        .unwrap()
-        .len()
+        rmp_serde::to_vec_named(&ExportPatch::between(&with_first(0), &with_first(2)))
+            .unwrap()
+            .len()
     };
 
     assert_eq!(bytes(2), bytes(1_000));

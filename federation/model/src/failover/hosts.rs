@@ -251,7 +251,7 @@ impl Caller<'_> {
             HostState::NotReady
         } else if cluster.traffic == Traffic::NONE {
             HostState::Drained
-        } else if !is_confirmed && !seems_alive_without_records(cluster, link) {
+        } else if !is_confirmed {
             HostState::Unconfirmed
         } else if ramp_up == Traffic::NONE {
             HostState::Recovering
@@ -289,10 +289,4 @@ impl Caller<'_> {
             round_trip.map_or(u32::MAX, |times| times.p50.micros()),
         )
     }
-}
-
-/// Agents of release 0.3 send no records. Without servers, the only evidence for such a cluster is
-/// a link that has never failed.
-fn seems_alive_without_records(cluster: &Cluster, link: Option<&Link>) -> bool {
-    cluster.lease.is_held() && link.is_some_and(|link| link.recovery == Recovery::Stable)
 }

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::State;
-use crate::command::{Command, DECLARATIONS_COMMAND_SET, LIMITS_COMMAND_SET, RECOVERY_COMMAND_SET};
+use crate::command::{
+    Command, DECLARATIONS_COMMAND_SET, LIMITS_COMMAND_SET, OLDEST_COMMAND_SET, RECOVERY_COMMAND_SET,
+};
 use crate::drain::{Drain, DrainScope, Traffic};
 use crate::ids::UnixMillis;
 use crate::operator_state::{Decision, Decisions, Member, OperatorState, Subject};
@@ -17,16 +19,10 @@ impl State {
         &self.decisions
     }
 
-    /// Whether the installation began after release 0.3. Its drains then leave a cluster as the
-    /// last resort, and its clusters may be offline for any time.
-    pub fn has_new_defaults(&self) -> bool {
-        self.has_new_defaults
-    }
-
-    /// Whether the installation began after release 0.4, so that no script relies on promoting a
-    /// fenced cluster without `--force`. A recovery without a backup resets it.
-    pub fn guards_promotions(&self) -> bool {
-        self.guards_promotions
+    /// Whether release 0.5 has last run this catalog, and takes each of its drains for a fence
+    /// unless the server's configuration says otherwise.
+    pub fn awaits_choice_about_fences(&self) -> bool {
+        self.command_set == OLDEST_COMMAND_SET && !self.has_new_defaults
     }
 
     /// The copy for agents. `None` until all servers record decisions.
@@ -45,7 +41,7 @@ impl State {
             servers,
             ca_sha256,
             vip_ranges: self.vip_ranges,
-            has_new_defaults: self.has_new_defaults,
+            drains_are_last_resort: true,
             decisions: self.decisions_for_agents(),
             declared: Arc::clone(&self.declared),
         })
@@ -243,17 +239,21 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::{COMMAND_SET, ROLES_COMMAND_SET};
+    use crate::command::{COMMAND_SET, OWNERS_COMMAND_SET};
 
     #[test]
-    fn only_an_installation_after_release_0_4_guards_promotions() {
-        let mut new = State::default();
-        new.raise_command_set(COMMAND_SET);
-        assert!(new.guards_promotions());
+    fn only_an_early_clusterset_of_release_0_5_awaits_the_choice_about_fences() {
+        let awaits_choice = |sets: &[u32]| {
+            let mut state = State::default();
+            for set in sets {
+                state.raise_command_set(*set);
+            }
+            state.awaits_choice_about_fences()
+        };
 
-        let mut upgraded = State::default();
-        upgraded.raise_command_set(ROLES_COMMAND_SET);
-        upgraded.raise_command_set(COMMAND_SET);
-        assert!(!upgraded.guards_promotions());
+        assert!(awaits_choice(&[OWNERS_COMMAND_SET, OLDEST_COMMAND_SET]));
+        assert!(!awaits_choice(&[OLDEST_COMMAND_SET]));
+        assert!(!awaits_choice(&[OWNERS_COMMAND_SET]));
+        assert!(!awaits_choice(&[OWNERS_COMMAND_SET, COMMAND_SET]));
     }
 }

@@ -52,7 +52,8 @@ impl State {
         state.revision = state.revision.max(trusted_view.revision);
         state.incarnation = state.incarnation.max(newest.incarnation);
         state.history.lineage = Some(newest.lineage);
-        state.has_new_defaults = newest.has_new_defaults;
+        // A recovery must not wait for the choice about fences.
+        state.has_new_defaults = true;
         if !state.has_assigned_vips() {
             state.vip_ranges = newest.vip_ranges;
         }

@@ -220,9 +220,6 @@ impl MembershipManager {
             Err(CallError::Transport(TransportError::Timeout(waited))) => {
                 Err(MembershipError::Uncommitted { waited }.into())
             }
-            Err(CallError::Transport(TransportError::Unimplemented)) => {
-                Err(MembershipError::OldLeader(leader).into())
-            }
             Err(error) => {
                 tracing::debug!(%leader, error = %federation_kit::exit::chain(&error), "the leader did not reply");
                 Err(MembershipRefusal::NotLeader)

@@ -282,14 +282,9 @@ impl RaftPeerClient {
             round_trips.record_timeout(self.target);
         }
 
-        // A server whose release lacks this call is still reachable.
-        let error = response
-            .as_ref()
-            .err()
-            .filter(|error| !matches!(error, TransportError::Unimplemented));
-
         // A server with a full disk accepts heartbeats, but no entries.
         if rpc != Rpc::Heartbeat {
+            let error = response.as_ref().err();
             self.network
                 .unreachable
                 .record(self.target, error.map(|error| error as _));

@@ -11,6 +11,7 @@ use std::time::Duration;
 use federation_api::raft::RaftMessage;
 use federation_api::raft::raft_client::RaftClient;
 use federation_kit::grpc::{ChannelTimeouts, connect_tls_with};
+use federation_model::release::UPGRADE_FIRST;
 use federation_model::{ServerId, TrustDomain};
 use federation_trust::authorize::AllowOnly;
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};
@@ -168,7 +169,8 @@ impl PeerConnections {
         match response {
             Ok(Ok(response)) => Ok(response.into_inner().payload),
             Ok(Err(status)) if status.code() == Code::Unimplemented => {
-                Err(TransportError::Unimplemented)
+                let cause = CallFailed(format!("the server lacks this call; {UPGRADE_FIRST}"));
+                Err(TransportError::Failed(Box::new(cause)))
             }
             Ok(Err(status)) => Err(TransportError::Failed(Box::new(CallFailed::from(&status)))),
             Err(_) => Err(TransportError::Timeout(timeout)),

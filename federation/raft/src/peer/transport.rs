@@ -54,9 +54,6 @@ pub enum TransportError {
     /// The timeout has passed.
     #[error("no answer within {0:?}")]
     Timeout(Duration),
-    /// The server runs an earlier version without this call.
-    #[error("the server does not support this RPC; upgrade it")]
-    Unimplemented,
     /// The server cannot be reached, or refuses the call.
     #[error(transparent)]
     Failed(Box<dyn Error + Send + Sync>),

@@ -43,8 +43,7 @@ pub(crate) fn vote_only(vote: Vote) -> AppendRequest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ProposeRequest {
     pub(crate) commands: Vec<Command>,
-    /// The origins of the commands, in order. Empty from early builds of release 0.1.
-    #[serde(default)]
+    /// The origins of the commands, in order.
     pub(crate) parts: Vec<Part>,
 }
 
@@ -106,7 +105,8 @@ pub(crate) enum ProposeRefusal {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct InfoRequest {}
 
-/// The state of a server.
+/// The state of a server. With the defaults, the answer of a server that is too old can be read, so
+/// that an error can name that server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ServerInfo {
     /// Its data directory.
@@ -121,16 +121,15 @@ pub(crate) struct ServerInfo {
     /// The members in that membership.
     #[serde(rename = "seats")]
     pub(crate) records: BTreeMap<u64, MemberRecord>,
-    /// The last applied revision. Zero from early builds of release 0.1.
+    /// The last applied revision.
     #[serde(default)]
     pub(crate) applied: Revision,
-    /// Its version. Empty from early builds of release 0.1.
+    /// Its version.
     #[serde(default)]
     pub(crate) version: String,
-    /// The commands that it knows, see `COMMAND_SET`. Zero from early builds of release 0.1.
+    /// The commands that it knows, see `COMMAND_SET`.
     #[serde(default)]
     pub(crate) command_set: u32,
-    /// The default from releases before 0.3, which therefore agree to every election.
     #[serde(default)]
     pub(crate) view: GroupView,
 }
@@ -155,8 +154,7 @@ pub(crate) struct GroupView {
 /// A change of the members or the leader.
 ///
 /// `store` is the member's data directory as known to the server that received the request. It
-/// keeps a late request from affecting a server that has replaced the member. `None` if unknown,
-/// and from early builds of release 0.1.
+/// keeps a late request from affecting a server that has replaced the member. `None` if unknown.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum MembershipRequest {
     Add {
@@ -214,7 +212,7 @@ mod previous_release;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::codec::{decode, encode};
+    use crate::store::codec::encode;
 
     fn renew(cluster: &str) -> Command {
         let instance = "0".repeat(32).parse().unwrap();
@@ -275,29 +273,7 @@ mod tests {
         }
     }
 
-    #[test]
-    fn request_without_origins_is_accepted() {
-        #[derive(Serialize)]
-        struct Before {
-            commands: Vec<Command>,
-        }
-
-        let bytes = encode(&Before {
-            commands: vec![renew("east")],
-        })
-        .unwrap();
-
-        let read: ProposeRequest = decode(&bytes).unwrap();
-        assert_eq!(
-            read,
-            ProposeRequest {
-                commands: vec![renew("east")],
-                parts: Vec::new()
-            }
-        );
-    }
-
-    /// Servers of earlier versions know these names.
+    /// Servers of release 0.5 know these names.
     #[test]
     fn names_on_the_wire_are_stable() {
         fn has<T: Serialize>(value: &T, name: &str) -> bool {

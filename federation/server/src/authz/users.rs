@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use federation_kit::grpc::TlsPeer;
 use federation_model::audit::{Access, Actor, Origin};
-use federation_model::command::ROLES_COMMAND_SET;
 use federation_model::{ClusterId, Operator, SpiffeId, User};
 use federation_trust::infra::Role;
 use federation_trust::verify::verify_peer;
@@ -111,13 +110,8 @@ impl UserCaller {
     }
 
     /// The author of the user's commands.
-    pub(crate) fn operator(&self, context: &Context) -> Operator {
-        let operator = Operator::from_certificate(&self.user.name);
-        if context.node.read(|state, _| state.command_set()) < ROLES_COMMAND_SET {
-            return operator;
-        }
-
-        operator.with_origin(origin(&self.user, self.source))
+    pub(crate) fn operator(&self) -> Operator {
+        Operator::from_certificate(&self.user.name).with_origin(origin(&self.user, self.source))
     }
 }
 

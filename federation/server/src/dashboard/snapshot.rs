@@ -113,8 +113,6 @@ pub(super) struct ThisServer {
     pub(super) publishers: i64,
     pub(super) memory_bytes: u64,
     pub(super) refused: BTreeMap<&'static str, u64>,
-    /// Whether a drain is no fence by default.
-    pub(super) drains_are_last_resort: bool,
     /// Expiry of the clusterset CA: name, and seconds since 1970.
     pub(super) certificates: Vec<(&'static str, i64)>,
 }
@@ -232,7 +230,7 @@ impl DashboardSnapshot {
             .of(cluster)
             .map(|measurements| measurements.version.clone());
 
-        // Agents of releases before 0.2 send no measurements.
+        // The first report of an agent can come before its first measurements.
         measured.or_else(|| {
             self.reports
                 .get(cluster)
@@ -314,7 +312,6 @@ impl ThisServer {
             publishers: context.metrics.publishers.get(),
             memory_bytes: context.metrics.resident.get(),
             refused: context.metrics.refusal_counts(),
-            drains_are_last_resort: context.drains_are_last_resort(),
             certificates: vec![(
                 "authority of the clusterset",
                 context.trust.ca_lifetime().not_after,

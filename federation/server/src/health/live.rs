@@ -118,8 +118,6 @@ impl LiveMeasurements {
         let mut link = cluster.measurements.links.get(to)?.clone();
         let report_age = u32::try_from(cluster.received_at.elapsed().as_millis()).ok()?;
         link.age_ms = link.age_ms.map(|age| age.saturating_add(report_age));
-
-        add_missing_loss(&mut link, &cluster.measurements, to);
         Some(link)
     }
 
@@ -320,16 +318,6 @@ impl LiveMeasurements {
 
             changed
         });
-    }
-}
-
-/// Releases before 0.5 report neither the age nor the recent loss of a link. Their inputs for
-/// failover have a loss too.
-fn add_missing_loss(link: &mut LinkSample, measurements: &Measurements, to: &ClusterId) {
-    if link.age_ms.is_none()
-        && let Some(input) = measurements.inputs.links.get(to)
-    {
-        link.loss_percent = input.loss_percent;
     }
 }
 

@@ -23,11 +23,12 @@ const IMPACT_INTERVAL_MILLIS: u64 = 2_000;
 const MAX_WITH_IMPACTS: usize = 30;
 
 const SYMPTOMS: [Cause; 2] = [Cause::ConnectionsFail, Cause::RequestsFail];
-const EXPLAINING_CAUSES: [Cause; 4] = [
+const EXPLAINING_CAUSES: [Cause; 5] = [
     Cause::LinkDown,
     Cause::GatewaysUnreachable,
     Cause::NoGateway,
     Cause::PolicyDenied,
+    Cause::GatewayFull,
 ];
 
 /// A problem that lasted for some time.

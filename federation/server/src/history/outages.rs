@@ -64,7 +64,7 @@ pub(crate) struct Outages {
 /// at once, and their time can be that of an earlier failure, with successes in between.
 pub(crate) fn start_of_cause(cause: Cause, since: Option<UnixMillis>) -> Option<UnixMillis> {
     match cause {
-        Cause::ConnectionsFail | Cause::PolicyDenied => None,
+        Cause::ConnectionsFail | Cause::PolicyDenied | Cause::GatewayFull => None,
         _ => since,
     }
 }

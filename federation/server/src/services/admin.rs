@@ -25,7 +25,7 @@ impl AdminService {
     }
 
     fn operator<T>(&self, request: &Request<T>) -> Result<Operator, Status> {
-        Ok(self.user(request)?.operator(&self.0))
+        Ok(self.user(request)?.operator())
     }
 }
 
@@ -365,7 +365,7 @@ impl Admin for AdminService {
         request: Request<wire::OpenDashboardRequest>,
     ) -> Result<Response<wire::OpenDashboardResponse>, Status> {
         let user = self.user(&request)?;
-        let operator = user.operator(&self.0);
+        let operator = user.operator();
         Ok(Response::new(dashboard::open(
             &self.0,
             &operator,
@@ -391,7 +391,7 @@ impl Admin for AdminService {
         request: Request<wire::BackupRequest>,
     ) -> Result<Response<Self::BackupStream>, Status> {
         let user = self.user(&request)?;
-        let operator = user.operator(&self.0);
+        let operator = user.operator();
         let pieces = backup::backup(&self.0, &operator).await?;
         Ok(Response::new(self.0.until_revoked(user.caller, pieces)))
     }

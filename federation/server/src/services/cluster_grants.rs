@@ -2,7 +2,6 @@
 
 use federation_api::convert::cluster_grant::updates;
 use federation_api::federation as wire;
-use federation_model::command::ROLES_COMMAND_SET;
 use federation_model::{ClusterId, Command, Operator};
 use tonic::Status;
 
@@ -18,7 +17,6 @@ pub(super) async fn grant(
         .parse()
         .map_err(|error| context.refuse_invalid("bad_cluster", &error))?;
     let updates = updates(request).map_err(|error| context.refuse_invalid("bad_grant", &error))?;
-    context.check_all_upgraded(ROLES_COMMAND_SET).await?;
 
     let command = Command::GrantCluster {
         cluster: cluster.clone(),

@@ -6,7 +6,6 @@ mod request;
 
 use federation_api::convert::drain::ActiveDrain;
 use federation_api::federation as wire;
-use federation_model::command::{GEO_FAILOVER_COMMAND_SET, RECOVERY_COMMAND_SET};
 use federation_model::{Command, DrainScope, Operator, Rejection, State, Traffic};
 use tonic::{Code, Response, Status};
 
@@ -98,7 +97,7 @@ fn authorize(
         .map_err(|error| context.refuse_invalid("bad_cluster", &error))?;
     user.authorize(context, Method::find(method), Some(&cluster))?;
 
-    Ok(user.operator(context))
+    Ok(user.operator())
 }
 
 async fn start_authorized_drain(
@@ -120,11 +119,7 @@ async fn start_authorized_drain(
         context.confirm_current().await?;
     }
 
-    if fence == Some(false) {
-        context.check_all_upgraded(RECOVERY_COMMAND_SET).await?;
-    }
-    let is_last_resort = fence.map_or_else(|| context.drains_are_last_resort(), |fence| !fence);
-    request.options.is_last_resort = is_last_resort && request.to != Traffic::ALL;
+    request.options.is_last_resort = fence != Some(true) && request.to != Traffic::ALL;
 
     let DrainRequest {
         cluster,
@@ -136,16 +131,10 @@ async fn start_authorized_drain(
     } = &request;
 
     tracing::info!(%operator, %cluster, %scope, %to, seconds, ?options, force, "drain requested");
-    if !request.is_plain() {
-        context.check_all_upgraded(GEO_FAILOVER_COMMAND_SET).await?;
-    }
 
     for _ in 0..MAX_ATTEMPTS {
         let command = checked_command(context, operator, request.clone()).await?;
-        context.metrics.commands.inc();
-
-        let committed = context.node.propose(vec![command]).await;
-        let committed = committed.map_err(|error| context.refuse_uncommitted(&error))?;
+        let committed = context.propose(vec![command]).await?;
         let is_applied = context
             .node
             .wait_applied(committed.revision, CATCH_UP_TIMEOUT)
@@ -197,7 +186,6 @@ async fn checked_command(
 }
 
 fn to_command(request: DrainRequest, state: &State, by: Operator) -> Command {
-    let is_plain = request.is_plain();
     let checked_at = if request.is_guarded() {
         Some(state.drain_sequence())
     } else {
@@ -210,20 +198,8 @@ fn to_command(request: DrainRequest, state: &State, by: Operator) -> Command {
         to,
         duration_ms,
         options,
-        force,
+        force: _,
     } = request;
-
-    if is_plain && state.command_set() < GEO_FAILOVER_COMMAND_SET {
-        // This command has no `checked_at`. Its own check finds a concurrent drain of the only
-        // other exporter.
-        return Command::Drain {
-            cluster,
-            to,
-            duration_ms,
-            force,
-            by,
-        };
-    }
 
     Command::StartDrain {
         cluster,

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use federation_api::NEEDS_SAVED_STATE;
 use federation_api::federation as wire;
-use federation_model::command::DECLARATIONS_COMMAND_SET;
 use federation_model::history::Relation;
 use federation_model::{
     ClusterId, Command, HistoryPosition, Incarnation, OperatorState, ServiceId, Vip,
@@ -78,15 +77,14 @@ impl Context {
         cluster: &ClusterId,
         request: &wire::WatchRequest,
     ) -> Result<WatchStart, Status> {
-        let position = request.position.unwrap_or(wire::HistoryPosition {
-            incarnation: request.resume_incarnation,
-            timeline: 0,
-            revision: request.resume_revision,
-        });
+        // The request has no version. Each agent since release 0.4 sends its position.
+        let Some(position) = request.position else {
+            return Err(self.refuse_old_agent(cluster));
+        };
         let watcher = Watcher {
             cluster,
             position: position.into(),
-            has_more: request.position.is_some() && request.saved.is_none(),
+            has_more: request.saved.is_none(),
             saved: request.saved.as_ref(),
         };
 
@@ -169,13 +167,12 @@ impl Context {
         let Watcher {
             cluster, position, ..
         } = *watcher;
-        let may_report = self.node.read(|state, _| {
-            let has_just_reported = state.last_rollback().is_some_and(|last| {
+        let has_just_reported = self.node.read(|state, _| {
+            state.last_rollback().is_some_and(|last| {
                 last.reporter == *cluster && state.now().since(last.at) < ROLLBACK_REPORTED_MILLIS
-            });
-            state.supports_recovery() && !has_just_reported
+            })
         });
-        if !may_report || !self.node.status().has_quorum() {
+        if has_just_reported || !self.node.status().has_quorum() {
             return Err(self.refuse_behind(watcher));
         }
 
@@ -236,7 +233,6 @@ impl Context {
         }
         if let Some(saved) = saved
             && saved.declared.adds_to(state.declared())
-            && self.are_all_upgraded(DECLARATIONS_COMMAND_SET).await
         {
             commands.push(Command::MergeDeclared(saved.declared));
         }

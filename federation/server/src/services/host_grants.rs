@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use federation_api::federation as wire;
-use federation_model::command::GEO_FAILOVER_COMMAND_SET;
 use federation_model::global_host::HostGrant;
 use federation_model::{ClusterId, Command, GlobalHost, Operator};
 use tonic::{Code, Status};
@@ -36,8 +35,6 @@ pub(super) async fn grant(
             .map_err(|error| context.refuse_invalid("bad_grant", &error))?;
         grants.insert(cluster, grant);
     }
-
-    context.check_all_upgraded(GEO_FAILOVER_COMMAND_SET).await?;
 
     let clusters = grants.len();
     let by = operator.clone();

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use federation_api::federation as wire;
 use federation_kit::connection_limit::{ConnectionLimit, Source};
-use federation_model::command::OWNERS_COMMAND_SET;
 use federation_model::token::{Join, KeyHash};
 use federation_model::{ClusterId, Command, Owner, Rejection, TokenHash};
 use federation_trust::csr::verify_csr;
@@ -147,16 +146,7 @@ async fn redeem(context: &Context, join: &Join) -> Result<Owner, Status> {
         return Err(context.refuse(Code::Unavailable, "unconfirmed", message));
     }
 
-    let command = if context.are_all_upgraded(OWNERS_COMMAND_SET).await {
-        Command::JoinCluster(join.clone())
-    } else {
-        Command::RedeemToken {
-            hash: join.hash,
-            cluster: join.cluster.clone(),
-            key: join.key,
-        }
-    };
-    let revision = context.commit(command).await?;
+    let revision = context.commit(Command::JoinCluster(join.clone())).await?;
     context.catch_up(revision).await?;
 
     context.refused_agents.forget(&join.cluster);

@@ -2,15 +2,14 @@
 //! agents.
 //!
 //! Until such a cluster has an owner, the instance id of its session identifies its agent. Servers
-//! check the id before they propose a registration, because servers of releases before 0.4 apply
-//! the same log entries and must reach the same state.
+//! check the id before they propose a registration, because stored logs must replay to the same
+//! state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use federation_health::{Problem, RefusedAgent};
-use federation_model::command::OWNERS_COMMAND_SET;
 use federation_model::token::{Join, KeyHash};
 use federation_model::{ClusterId, Command, InstanceId, Owner, Rejection, TrustDomain};
 use tonic::Status;
@@ -178,7 +177,7 @@ impl Context {
         }))
     }
 
-    /// Records `owner` for a cluster without one, if all servers store owners. All other
+    /// Records `owner` for a cluster without one. All other
     /// certificates of the cluster then become invalid, so `owner` must come from a new connection:
     /// an older connection can use a certificate that the agent has discarded.
     pub(super) async fn adopt_if_unowned(
@@ -186,11 +185,10 @@ impl Context {
         cluster: &ClusterId,
         owner: Owner,
     ) -> Result<(), Status> {
-        let is_due = self.node.read(|state, _| {
-            state.command_set() >= OWNERS_COMMAND_SET && !state.owners().contains_key(cluster)
-        });
-
-        if is_due {
+        let has_owner = self
+            .node
+            .read(|state, _| state.owners().contains_key(cluster));
+        if !has_owner {
             self.commit(Command::AdoptCluster {
                 cluster: cluster.clone(),
                 owner,

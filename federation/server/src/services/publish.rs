@@ -20,14 +20,9 @@ use federation_api::federation as wire;
 use federation_api::federation::publish_request::Message as Request;
 use federation_api::federation::publish_response::Message as Response;
 use federation_api::federation::subject::Subject;
-use federation_model::command::{
-    ADDRESS_PATCHES_COMMAND_SET, ENDPOINT_LISTS_COMMAND_SET, GEO_FAILOVER_COMMAND_SET,
-    RECOVERY_COMMAND_SET, TARGET_PORTS_COMMAND_SET,
-};
 use federation_model::state::Outcome;
 use federation_model::{
-    ClusterId, Command, Export, Incarnation, PatchSupport, Rejection, Revision, ServiceId,
-    StreamId, UnixMillis,
+    ClusterId, Command, Export, Incarnation, Rejection, Revision, ServiceId, StreamId, UnixMillis,
 };
 use futures::{FutureExt, stream};
 use prost::Message as _;
@@ -47,6 +42,12 @@ const MAX_BATCH: usize = 256;
 const MAX_BATCH_BYTES: usize = 256 * 1024;
 /// Maximum number of exports that a sync point removes in one Raft entry.
 const MAX_REMOVALS: usize = 1_024;
+/// What the response to a hello announces. Agents of release 0.5 use only announced features.
+const FEATURES: [wire::Feature; 3] = [
+    wire::Feature::Offer,
+    wire::Feature::Patch,
+    wire::Feature::AddressPatch,
+];
 /// How often a quiet stream checks whether it is still the present one of its cluster.
 const COPY_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -70,9 +71,6 @@ struct Publish {
     /// export stays.
     listed: BTreeSet<ServiceId>,
     versions: Versions,
-    /// The commands that all servers knew when the stream opened. The stream drops the fields that
-    /// they do not store.
-    command_set: u32,
     /// When the grant was set that the cluster had at the start of the stream.
     granted_at: Option<UnixMillis>,
     /// The incarnation in which the session opened.
@@ -106,7 +104,6 @@ pub(super) fn publish(
         usage: ExportUsage::open(context.limits, []),
         listed: BTreeSet::new(),
         versions: Versions::default(),
-        command_set: context.node.read(|state, _| state.command_set()),
         incarnation: None,
         committed: Revision(0),
         responses: VecDeque::new(),
@@ -130,12 +127,6 @@ impl Publish {
         loop {
             if let Some(response) = self.responses.pop_front() {
                 return Ok(Some(response));
-            }
-
-            if self.context.node.read(|state, _| state.command_set()) > self.command_set {
-                return Err(Status::unavailable(
-                    "all servers are upgraded now; publish again",
-                ));
             }
 
             let granted_at = self
@@ -180,26 +171,6 @@ impl Publish {
             }
 
             self.process_batch(first).await?;
-        }
-    }
-
-    /// The patches that all servers can apply.
-    fn patch_support(&self) -> PatchSupport {
-        PatchSupport::new(
-            self.command_set >= ENDPOINT_LISTS_COMMAND_SET,
-            self.command_set >= ADDRESS_PATCHES_COMMAND_SET,
-        )
-    }
-
-    /// The features to announce in the response to a hello.
-    fn features(&self) -> Vec<i32> {
-        use wire::Feature::{AddressPatch, Offer, Patch};
-        match self.patch_support() {
-            PatchSupport::None => vec![Offer.into()],
-            PatchSupport::Lists => vec![Offer.into(), Patch.into()],
-            PatchSupport::ListsAndAddresses => {
-                vec![Offer.into(), Patch.into(), AddressPatch.into()]
-            }
         }
     }
 
@@ -266,6 +237,7 @@ impl Publish {
         };
 
         if let Request::Hello(hello) = message {
+            context.check_agent_version(&self.cluster, &hello.version)?;
             return Ok(request::hello(
                 &self.cluster,
                 context.trust.clusterset(),
@@ -310,23 +282,7 @@ impl Publish {
 
     /// Checks the limits for an export, and counts it as listed if the catalog has or gets a
     /// version of it.
-    fn admit_export(&mut self, mut action: Action) -> Action {
-        if self.command_set < ENDPOINT_LISTS_COMMAND_SET {
-            action.drop_endpoint_list();
-        }
-
-        if self.command_set < GEO_FAILOVER_COMMAND_SET {
-            action.drop_capacity();
-        }
-
-        if self.command_set < TARGET_PORTS_COMMAND_SET {
-            action.drop_target_ports();
-        }
-
-        if self.command_set < RECOVERY_COMMAND_SET {
-            action = action.refuse_manual_failover();
-        }
-
+    fn admit_export(&mut self, action: Action) -> Action {
         let action = self.check_limits(action);
         self.listed.extend(
             action
@@ -357,10 +313,7 @@ impl Publish {
 
         match (admitted, action) {
             (Ok(()), Action::Command { item, command, .. }) => {
-                let patch = self
-                    .versions
-                    .record(&command, self.patch_support())
-                    .map(Box::new);
+                let patch = self.versions.record(&command).map(Box::new);
 
                 Action::Command {
                     item,
@@ -385,9 +338,7 @@ impl Publish {
 
         let mut outcomes = Vec::new();
         if !commands.is_empty() {
-            self.context.metrics.commands.inc_by(commands.len() as u64);
-            let committed = self.context.node.propose(commands).await;
-            let committed = committed.map_err(|error| self.context.refuse_uncommitted(&error))?;
+            let committed = self.context.propose(commands).await?;
             self.committed = committed.revision;
             outcomes = committed.outcomes;
         }
@@ -427,7 +378,7 @@ impl Publish {
                 } = item;
 
                 let features = match &subject {
-                    Subject::Hello(_) => self.features(),
+                    Subject::Hello(_) => FEATURES.map(Into::into).to_vec(),
                     _ => Vec::new(),
                 };
                 let subject = Some(wire::Subject {

@@ -14,8 +14,6 @@ use super::Context;
 use crate::authz::Caller;
 use crate::revocation;
 
-/// The value of `max_offline_days` in clustersets that were created by release 0.3 or earlier.
-const EARLIER_MAX_OFFLINE_DAYS: u32 = 90;
 const DAY_SECONDS: i64 = 86_400;
 
 pub(super) async fn renew(
@@ -82,7 +80,7 @@ fn check_cluster_proof(
     }
 
     let message = format!(
-        "the certificate is from another CA, and the request is not signed by the CA of {cluster}; upgrade the agent, or replace it: isthmus token create --cluster {cluster} --replace"
+        "the certificate is from another CA, and the request is not signed by the CA of {cluster}; replace the agent: isthmus token create --cluster {cluster} --replace"
     );
     Err(context.refuse(Code::Unavailable, "cluster_proof_missing", message))
 }
@@ -93,14 +91,7 @@ fn check_offline_time(
     cluster: &ClusterId,
     caller: &Caller,
 ) -> Result<(), Status> {
-    let has_new_defaults = context.node.read(|state, _| state.has_new_defaults());
-    let default_days = if has_new_defaults {
-        0
-    } else {
-        EARLIER_MAX_OFFLINE_DAYS
-    };
-    let days = context.max_offline_days.unwrap_or(default_days);
-
+    let days = context.max_offline_days;
     let remaining = caller.lifetime.remaining(unix_seconds(SystemTime::now()));
     if days == 0 || remaining >= -i64::from(days) * DAY_SECONDS {
         return Ok(());

@@ -79,10 +79,8 @@ impl Report {
             ));
         }
         let inputs = request.outlook.map(FailoverInputs::try_from).transpose();
-        let mut inputs = inputs.map_err(|error| context.refuse_invalid("invalid", &error))?;
-        if let Some(inputs) = &mut inputs {
-            inputs.restrict_to(context.node.read(|state, _| state.command_set()));
-        }
+        let inputs = inputs.map_err(|error| context.refuse_invalid("invalid", &error))?;
+        context.check_agent_version(&self.cluster, &request.version)?;
         context.admit_reporter(Incarnation(request.incarnation))?;
 
         let status = AgentStatus {

@@ -33,8 +33,6 @@ pub(super) fn status(context: &Context) -> wire::StatusResponse {
             remaining_seconds,
         });
 
-    // Two lists, because a CLI before 0.3 advises to remove the cluster of each entry in
-    // `refused_agents`.
     let (refused_agents, refused_trust_domains) = context
         .recently_refused_agents()
         .into_iter()
@@ -92,8 +90,10 @@ pub(super) fn status(context: &Context) -> wire::StatusResponse {
             })
             .collect(),
         conflicting_services: to_u32(health.catalog.conflict_count()),
-        keeps_earlier_defaults: context.node.read(|state, _| !state.has_new_defaults()),
-        guards_promotions: context.node.read(|state, _| state.guards_promotions()),
+        // The CLI of release 0.5 chooses its behavior by these three fields.
+        keeps_earlier_defaults: false,
+        guards_promotions: true,
+        drains_are_last_resort: true,
         disk_full: context.node.disk_status().borrow().low,
         proxy_problems: health.proxies.iter().cloned().map(Into::into).collect(),
         foreign_agents: history.foreign_agents.into_iter().collect(),
@@ -126,7 +126,6 @@ pub(super) fn status(context: &Context) -> wire::StatusResponse {
                 .collect()
         }),
         declaration: Some(declaration_status(context)),
-        drains_are_last_resort: context.drains_are_last_resort(),
         intermediates: context
             .node
             .read(|state, _| intermediates(state, context.trust.clusterset())),

@@ -1,7 +1,6 @@
 //! Creates, lists and revokes join tokens.
 
 use federation_api::federation as wire;
-use federation_model::command::OWNERS_COMMAND_SET;
 use federation_model::{ClusterId, Command, JoinToken, Operator};
 use federation_trust::JoinTokenText;
 use tonic::{Code, Response, Status};
@@ -51,10 +50,9 @@ pub(super) async fn create(
             &request.trust_domain,
             Some(hash),
         );
-        commands.push(assignment.await?);
+        commands.push(assignment?);
     }
     if request.replace {
-        context.check_all_upgraded(OWNERS_COMMAND_SET).await?;
         commands.push(Command::AllowReplacement { hash, by });
     }
     context.commit_all(commands).await?;
@@ -134,7 +132,6 @@ pub(super) async fn revoke(
         }
     };
 
-    context.check_all_upgraded(1).await?;
     let by = operator.clone();
     context
         .commit(Command::RevokeToken {

@@ -2,7 +2,7 @@
 //! registration.
 
 use federation_api::federation as wire;
-use federation_model::command::{ASSIGNED_DOMAINS_COMMAND_SET, Registration};
+use federation_model::command::Registration;
 use federation_model::{ClusterId, Command, Operator, TokenHash, TrustDomain};
 use tonic::{Code, Status};
 
@@ -21,13 +21,13 @@ pub(super) async fn assign(
 
     commit(
         context,
-        assignment(context, operator, cluster, &request.trust_domain, None).await?,
+        assignment(context, operator, cluster, &request.trust_domain, None)?,
     )
     .await
 }
 
 /// The command that assigns `domain` to `cluster`, now or with `token`.
-pub(super) async fn assignment(
+pub(super) fn assignment(
     context: &Context,
     operator: &Operator,
     cluster: ClusterId,
@@ -51,9 +51,6 @@ pub(super) async fn assignment(
         .node
         .read(|state, _| state.check_domain_is_free(&cluster, &trust_domain));
     is_free.map_err(|rejection| context.refuse_rejected(&rejection))?;
-    context
-        .check_all_upgraded(ASSIGNED_DOMAINS_COMMAND_SET)
-        .await?;
     tracing::info!(%operator, %cluster, %trust_domain, "assigning a trust domain");
 
     Ok(Command::AssignTrustDomain {

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use federation_api::federation as wire;
 use federation_api::federation::watch_response::Message;
-use federation_model::{ClusterId, Incarnation, Item, PatchSupport, Revision, SignedOperatorState};
+use federation_model::{ClusterId, Incarnation, Item, Revision, SignedOperatorState};
 use futures::stream;
 use prost::Message as _;
 use tokio::sync::watch;
@@ -67,7 +67,6 @@ struct Watch {
     progress_due: Instant,
     /// The revisions of this stream belong to this incarnation.
     incarnation: Incarnation,
-    accepts_operator_state: bool,
     sent_operator_state: Option<Arc<SignedOperatorState>>,
     _slot: StreamSlot,
 }
@@ -87,18 +86,16 @@ pub(super) async fn watch(
         Some(_) => Incarnation(request.resume_incarnation),
         None => context.node.read(|state, _| state.incarnation()),
     };
-    let patches = PatchSupport::new(request.accepts_patches, request.accepts_address_patches);
 
     let watch = Watch {
         changes: context.node.last_change(),
         position: context.watch.lags.open(cluster.clone()),
         context,
-        feed: Feed::new(cluster, resume_after, patches),
+        feed: Feed::new(cluster, resume_after),
         pending: VecDeque::new(),
         delay: BatchDelay::default(),
         progress_due: Instant::now(),
         incarnation,
-        accepts_operator_state: request.position.is_some(),
         sent_operator_state: None,
         _slot: slot,
     };
@@ -194,10 +191,6 @@ impl Watch {
 
     /// The signed state, if the watcher does not have it yet.
     fn new_operator_state(&mut self) -> Option<Arc<SignedOperatorState>> {
-        if !self.accepts_operator_state {
-            return None;
-        }
-
         let current = self.context.watch.signed_state.current(&self.context)?;
         match self.sent_operator_state.replace(Arc::clone(&current)) {
             Some(sent) if Arc::ptr_eq(&sent, &current) => None,

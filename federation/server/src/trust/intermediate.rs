@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use federation_model::Command;
-use federation_model::command::ROLES_COMMAND_SET;
 use federation_raft::Node;
 
 use super::Trust;
+use crate::command_set;
 use crate::config::CaFiles;
 
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -40,11 +40,9 @@ async fn list(trust: &Trust, node: &Node) {
     };
 
     let server = node.id();
-    let is_missing = node.read(|state, _| {
-        state.command_set() >= ROLES_COMMAND_SET
-            && state.intermediates().get(&server) != Some(&intermediate)
-    });
-    if !is_missing {
+    let is_missing =
+        node.read(|state, _| state.intermediates().get(&server) != Some(&intermediate));
+    if !is_missing || !command_set::allows_writes(node) {
         return;
     }
 

@@ -58,7 +58,7 @@ const CALLS: &[(&str, Allowed, EmptyMessageResult)] = &[
     (
         "isthmus.federation.v1.Federation/Watch",
         Allowed::Agents,
-        None,
+        Some((Code::FailedPrecondition, "agent_too_old")),
     ),
     (
         "isthmus.federation.v1.Federation/Report",

@@ -5,16 +5,19 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use federation_api::convert::registration::registration;
 use federation_api::federation as wire;
 use federation_api::federation::admin_client::AdminClient;
 use federation_api::federation::federation_client::FederationClient;
+use federation_kit::build_info::VERSION;
 use federation_kit::daemon::Process;
 use federation_kit::drain::DrainTrigger;
 use federation_kit::grpc::connect_tls;
 use federation_model::command::COMMAND_SET;
 use federation_model::token::KeyHash;
 use federation_model::{
-    Bundle, ClusterId, Command, Owner, ServerId, SpiffeId, State, TrustDomain, User,
+    Bundle, ClusterId, Command, Owner, ServerId, SessionNumber, SpiffeId, State, StreamId,
+    TrustDomain, User,
 };
 use federation_raft::{Node, Timing};
 use federation_server::config::{CaFiles, MemberConfig, VipConfig};
@@ -61,7 +64,15 @@ pub(crate) fn lifetime() -> Lifetime {
     Lifetime::starting_at(SystemTime::now(), Duration::from_secs(3_600))
 }
 
-fn config(id: ServerId, dir: &Path) -> Config {
+/// Writes the files that [`config`] names.
+pub(crate) fn create_ca(clusterset: &TrustDomain, dir: &Path) -> DomainCa {
+    let ca = DomainCa::create(clusterset, lifetime()).unwrap();
+    std::fs::write(dir.join("ca.pem"), ca.cert_pem()).unwrap();
+    std::fs::write(dir.join("ca.key"), ca.key_pem().as_bytes()).unwrap();
+    ca
+}
+
+pub(crate) fn config(id: ServerId, dir: &Path) -> Config {
     let any_port = "127.0.0.1:0".parse().unwrap();
     Config {
         id,
@@ -99,7 +110,7 @@ fn config(id: ServerId, dir: &Path) -> Config {
         timing: Timing::default(),
         await_restore: false,
         drains_are_last_resort: None,
-        max_offline_days: None,
+        max_offline_days: 0,
         declaration: None,
     }
 }
@@ -121,10 +132,8 @@ impl Federation {
     /// it.
     pub(crate) async fn start_at(command_set: u32, configure: impl Fn(Config) -> Config) -> Self {
         let clusterset: TrustDomain = "lab".parse().unwrap();
-        let ca = DomainCa::create(&clusterset, lifetime()).unwrap();
         let dir = tempfile::tempdir().unwrap();
-        std::fs::write(dir.path().join("ca.pem"), ca.cert_pem()).unwrap();
-        std::fs::write(dir.path().join("ca.key"), ca.key_pem().as_bytes()).unwrap();
+        let ca = create_ca(&clusterset, dir.path());
 
         let mut bound = Vec::new();
         for id in (1..=3).map(ServerId) {
@@ -203,6 +212,21 @@ impl Federation {
                 .is_ok()
         };
         eventually(LONG, raise).await.unwrap();
+    }
+
+    /// Stores a cluster with a session and without an owner, as release 0.3 has left it.
+    pub(crate) async fn store_unowned_cluster(&self, cluster: &str, digit: char) {
+        let id: ClusterId = cluster.parse().unwrap();
+        let command = Command::OpenSession {
+            session: SessionNumber(1),
+            stream: StreamId(1),
+            registration_seq: 0,
+            registration: registration(id.clone(), hello(cluster, digit)).unwrap(),
+        };
+
+        self.servers[0].node.propose(vec![command]).await.unwrap();
+        self.wait_for_state(|state| state.session(&id).is_some())
+            .await;
     }
 
     /// Waits until the state of each server fulfills `condition`.
@@ -376,7 +400,7 @@ pub(crate) fn hello(cluster: &str, instance_digit: char) -> wire::Registration {
             zone: String::new(),
             weight: 1,
         }],
-        version: "test".to_owned(),
+        version: VERSION.to_owned(),
         ..wire::Registration::default()
     }
 }

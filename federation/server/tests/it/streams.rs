@@ -97,8 +97,8 @@ impl Watcher {
             resume_incarnation: resume.incarnation.0,
             accepts_patches: true,
             accepts_address_patches: true,
-            position: None,
-            saved: None,
+            position: Some(resume.position().into()),
+            saved: Some(wire::SavedState::default()),
         };
 
         let stream = agent.watch(request).await?.into_inner();

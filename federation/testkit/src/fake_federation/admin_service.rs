@@ -199,35 +199,35 @@ impl Admin for Service {
         &self,
         _: Request<wire::StartDrainRequest>,
     ) -> Result<Response<wire::DrainResponse>, Status> {
-        Err(Status::unimplemented("as servers of earlier releases"))
+        Err(Status::unimplemented("the fake servers lack this call"))
     }
 
     async fn drains(
         &self,
         _: Request<wire::DrainsRequest>,
     ) -> Result<Response<wire::DrainsResponse>, Status> {
-        Err(Status::unimplemented("as servers of earlier releases"))
+        Err(Status::unimplemented("the fake servers lack this call"))
     }
 
     async fn demand(
         &self,
         _: Request<wire::DemandRequest>,
     ) -> Result<Response<wire::DemandResponse>, Status> {
-        Err(Status::unimplemented("as servers of earlier releases"))
+        Err(Status::unimplemented("the fake servers lack this call"))
     }
 
     async fn grant_host(
         &self,
         _: Request<wire::GrantHostRequest>,
     ) -> Result<Response<wire::GrantHostResponse>, Status> {
-        Err(Status::unimplemented("as servers of earlier releases"))
+        Err(Status::unimplemented("the fake servers lack this call"))
     }
 
     async fn grant_cluster(
         &self,
         _: Request<wire::GrantClusterRequest>,
     ) -> Result<Response<wire::GrantClusterResponse>, Status> {
-        Err(Status::unimplemented("as servers of earlier releases"))
+        Err(Status::unimplemented("the fake servers lack this call"))
     }
 
     async fn remove_cluster(

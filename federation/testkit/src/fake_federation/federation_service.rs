@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use federation_api::UNKNOWN_BASE;
 use federation_api::content_hash::ContentHash;
 use federation_api::convert::item::encoded;
 use federation_api::federation as wire;
@@ -94,7 +95,7 @@ impl FederationApi for Service {
         &self,
         _: Request<wire::LoginRequest>,
     ) -> Result<Response<wire::LoginResponse>, Status> {
-        Err(Status::unimplemented("as servers of earlier releases"))
+        Err(Status::unimplemented("the fake servers lack this call"))
     }
 
     async fn renew(
@@ -123,7 +124,7 @@ impl FederationApi for Service {
         &self,
         _: Request<Streaming<wire::CountRequest>>,
     ) -> Result<Response<Self::CountStream>, Status> {
-        Err(Status::unimplemented("as servers of earlier releases"))
+        Err(Status::unimplemented("the fake servers lack this call"))
     }
 
     async fn publish(
@@ -264,7 +265,14 @@ fn handle_publish(
             Subject::Bundle(bundle.trust_domain.clone()),
             0,
         ),
-        PublishMessage::Patch(_) => panic!("this server does not accept patches"),
+        PublishMessage::Patch(patch) => {
+            let export = patch.export.as_ref().unwrap();
+            (
+                format!("patch {}", service_id(&export.service)),
+                Subject::Export(export.service.clone().unwrap()),
+                export.generation,
+            )
+        }
         PublishMessage::Offer(_) => (
             "offer".to_owned(),
             Subject::SyncPoint(wire::SyncPoint {}),
@@ -297,8 +305,14 @@ fn handle_publish(
         message: Some(result),
     };
 
-    let item = name.strip_prefix("put ").unwrap_or(&name);
-    if let Some(reason) = federation.configure(|behavior| behavior.rejections.get(item).cloned()) {
+    // These servers keep no bases, so the client repeats each patch as a whole export.
+    let rejection = if matches!(message, PublishMessage::Patch(_)) {
+        Some(UNKNOWN_BASE.to_owned())
+    } else {
+        let item = name.strip_prefix("put ").unwrap_or(&name);
+        federation.configure(|behavior| behavior.rejections.get(item).cloned())
+    };
+    if let Some(reason) = rejection {
         let message = "rejected by the test".to_owned();
         return respond(PublishResult::Refused(wire::Refused {
             subject,
@@ -315,14 +329,6 @@ fn handle_publish(
         return respond(PublishResult::Compared(compared));
     }
 
-    let supports_offers = federation.configure(|behavior| behavior.supports_offers);
-    let is_hello = matches!(message, PublishMessage::Hello(_));
-    let features = if is_hello && supports_offers {
-        vec![wire::Feature::Offer.into()]
-    } else {
-        vec![]
-    };
-
     let mut revision = 0;
     federation
         .catalog
@@ -332,7 +338,7 @@ fn handle_publish(
         subject,
         generation,
         revision,
-        features,
+        features: Vec::new(),
     }))
 }
 

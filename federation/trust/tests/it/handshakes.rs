@@ -474,7 +474,7 @@ fn key_exchange_is_post_quantum_where_possible_and_takes_one_round_trip() {
             domains.server(ClientAuth::Required, AllowAll),
             NamedGroup::X25519MLKEM768,
         ),
-        // The order of earlier releases.
+        // A server that prefers the classical group.
         (
             server_with(vec![kx_group::X25519, kx_group::X25519MLKEM768]),
             NamedGroup::X25519MLKEM768,

@@ -18,8 +18,6 @@ use multi_cluster_e2e_lab::wait::{Condition, wait_until};
 use super::services::{NAMESPACE, Service};
 use super::{agent, create_services};
 
-/// The default of the chart.
-const CLUSTER_IPS: &str = "[source.kubernetes.imports]\naddresses = 'clusterIP'\n";
 /// Maximum time until the Envoy is ready.
 const ENVOY_READY: Duration = Duration::from_secs(60);
 
@@ -171,7 +169,7 @@ async fn start_agents(
     let mut ports = Ports::new(PortChoice::Random);
     let mut clusters = Vec::new();
     for (name, api) in [("east", east), ("west", west)] {
-        clusters.push(agent::launch(lab, &mut ports, name, api, CLUSTER_IPS).await?);
+        clusters.push(agent::launch(lab, &mut ports, name, api, "").await?);
     }
 
     for cluster in &clusters {

@@ -204,9 +204,11 @@ fn pod_config(FakePod { uid, address, .. }: &FakePod) -> PodConfig {
         exported_ports: [].into(),
         forwarded_exports: None,
         port_services: [].into(),
+        is_registry_only: false,
     };
 
     PodConfig {
+        datagram_policy: None,
         name: format!("demo/{uid}"),
         addresses: vec![(*address).into()],
         network: PodNetwork {

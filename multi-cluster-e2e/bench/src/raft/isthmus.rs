@@ -156,6 +156,7 @@ impl Writer {
             instance: format!("{number:032x}"),
             network: "n".to_owned(),
             trust_domain: format!("{name}.{clusterset}"),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
             ..wire::Registration::default()
         };
 
@@ -229,10 +230,11 @@ impl Watcher {
     /// Opens a watch and skips the snapshot.
     async fn open(cluster: &Cluster) -> anyhow::Result<Self> {
         let mut client = FederationClient::new(cluster.channel.clone());
-        let responses = client
-            .watch(wire::WatchRequest::default())
-            .await?
-            .into_inner();
+        let request = wire::WatchRequest {
+            position: Some(wire::HistoryPosition::default()),
+            ..wire::WatchRequest::default()
+        };
+        let responses = client.watch(request).await?.into_inner();
         let mut watcher = Self { responses };
         while !matches!(watcher.message().await?, WatchMessage::SnapshotEnd(_)) {}
         Ok(watcher)

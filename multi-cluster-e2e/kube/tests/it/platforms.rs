@@ -79,8 +79,8 @@ const CASES: &[Case] = &[
     fails(&["kind", "strict"], "", &["service accounts may not write slices", "(check agent-writes)", "create the namespace isthmus-system"]),
     passes(&["kind", "strict"], "--system-namespace=strict --set=sidecars.enabled=true", &["name: isthmus-capture", "networkPolicy.enabled=true"]),
     fails(&["kind", "strict"],
-        "--system-namespace=strict --load-balancer=public --set=imports.addresses=vip,agent.data.kind=hostPath,gateway.resources.limits.memory=5Gi",
-        &["(check objects)", "(check pods)", "(check agent-writes)", "violates PodSecurity", "limits.memory=5Gi", "services.loadbalancers=1"]),
+        "--system-namespace=strict --load-balancer=public --set=agent.data.kind=hostPath,gateway.resources.limits.memory=5Gi",
+        &["(check objects)", "(check pods)", "violates PodSecurity", "limits.memory=5Gi", "services.loadbalancers=1"]),
     fails(&["openshift"], "--system-namespace=openshift-mesh --set=agent.podSecurityContext.runAsUser=65532", &["runAsUser must be in the range", "(check pods)"]),
 ];
 

@@ -96,7 +96,7 @@ impl MtlsClient {
         let identity = Identity::new(chain, &key)?;
         let watch = WatchRequest {
             gateway: "isthmus-lab".to_owned(),
-            version: String::new(),
+            version: federation_kit::build_info::VERSION.to_owned(),
             selects_endpoints: true,
             accepts_patches: false,
             keeps_connections: true,

@@ -17,7 +17,6 @@ struct GatewayConfig {
     #[serde(skip_serializing_if = "Option::is_none")]
     internal_listen: Option<SocketAddr>,
     http_listen: SocketAddr,
-    access_log: &'static str,
     egress: Egress,
 }
 
@@ -38,7 +37,6 @@ pub fn gateway_toml(layout: &Layout, cluster: &LabCluster) -> anyhow::Result<Str
             .as_ref()
             .map(|connectivity| connectivity.internal),
         http_listen: cluster.gateway_http,
-        access_log: "errors",
         egress: Egress { enabled: true },
     })?)
 }

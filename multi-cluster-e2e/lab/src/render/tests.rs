@@ -53,7 +53,6 @@ fn daemon_configurations_have_the_expected_keys() {
         toml::from_str(&super::gateway::gateway_toml(&layout, &topology.clusters[0]).unwrap())
             .unwrap();
     assert_eq!(gateway["agent"], agent["local"]["listen"]);
-    // Earlier releases reject these keys.
     assert_eq!(
         (agent.get("connectivity"), gateway.get("internal_listen")),
         (None, None)

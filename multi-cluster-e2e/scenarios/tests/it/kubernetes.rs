@@ -10,6 +10,7 @@ mod cluster_dns;
 mod conflict;
 mod export_import;
 mod federation;
+mod inject;
 mod invalid_exports;
 mod later_namespace;
 mod local_addresses;

@@ -9,15 +9,16 @@ use std::time::Duration;
 use federation_api::MAX_MESSAGE_BYTES;
 use federation_api::federation::federation_server::FederationServer;
 use federation_kit::drain::{self, DrainTrigger};
-use federation_model::{ServerId, UnixMillis};
+use federation_model::command::COMMAND_SET;
+use federation_model::{Command, ServerId, UnixMillis};
 use federation_raft::dependencies::{ApplyHooks, NodeDependencies};
-use federation_raft::{Clock, Member, Metrics, Node, StartError, Timing};
+use federation_raft::{Clock, Leadership, Member, Metrics, Node, StartError, Timing};
 use federation_server::limits::Limits;
 use federation_server::metrics::Metrics as ServerMetrics;
 use federation_server::services::{Context, FederationService};
 use federation_server::trust::Trust;
 use tokio::sync::{mpsc, watch};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::transport::Server as GrpcServer;
@@ -184,11 +185,13 @@ impl Server {
             .serve_with_incoming(
                 UnboundedReceiverStream::new(accepted).map(Ok::<_, std::io::Error>),
             );
+        let raising = raise_command_set(node.clone());
         tokio::spawn(async move {
             tokio::select! {
                 biased;
                 _ = stopped.wait_for(|alive| !alive) => {}
                 _ = served => {}
+                () = raising => {}
             }
         });
         self.running = Some(RunningServer {
@@ -230,6 +233,22 @@ impl Server {
         // This only ends its tasks, which can no longer reach the disk or the network.
         tokio::spawn(async move { running.node.shutdown().await });
     }
+}
+
+/// The services refuse writes until a leader has raised the set. Unlike a real leader, this one
+/// does not ask the members, because all simulated servers have this release. Runs forever.
+async fn raise_command_set(node: Node) {
+    let mut leadership = node.leadership();
+    while leadership.wait_for(Leadership::is_leader).await.is_ok()
+        && node.read(|state, _| state.command_set()) < COMMAND_SET
+    {
+        // After an error, the next turn proposes it again.
+        let command = Command::RaiseCommandSet { to: COMMAND_SET };
+        let _ = node.propose(vec![command]).await;
+        sleep(Duration::from_secs(1)).await;
+    }
+
+    std::future::pending().await
 }
 
 /// The start of the run. A process runs one seed.

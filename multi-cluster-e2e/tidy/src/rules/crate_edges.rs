@@ -235,6 +235,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         &[
             "agent-data-plane",
             "agent-envoy-api",
+            "agent-inject",
             "agent-ir",
             "agent-policy",
             "federation-kit",

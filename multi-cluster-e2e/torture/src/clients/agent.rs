@@ -50,7 +50,7 @@ impl Agent {
             clusterset: member.clusterset.clone(),
             store: None,
             view: FederationView::default(),
-            version: "torture".to_owned(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
             failover_inputs: watch::channel(Arc::default()).1,
             timing: TIMING,
         };

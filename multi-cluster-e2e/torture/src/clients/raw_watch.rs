@@ -87,6 +87,13 @@ impl Stream {
         let request = wire::WatchRequest {
             resume_revision: self.cursor.0,
             resume_incarnation: self.incarnation,
+            position: Some(wire::HistoryPosition {
+                incarnation: self.incarnation,
+                timeline: 0,
+                revision: self.cursor.0,
+            }),
+            // This watcher saves nothing that a server could ask for.
+            saved: Some(wire::SavedState::default()),
             ..wire::WatchRequest::default()
         };
 

@@ -7,8 +7,10 @@ use std::time::Duration;
 use federation_client::last_known_good::{LoadError, Store};
 use federation_kit::backoff::Backoff;
 use federation_kit::exit::{Exit, Failure, OrExit, chain};
+use federation_kit::state_file::StateFileError;
 use federation_model::FederationView;
 
+use super::upgrade;
 use crate::api_server::ApiServer;
 use crate::ca::CaManager;
 use crate::config::Config;
@@ -84,6 +86,10 @@ impl Installation {
             stored.files(),
         )?);
 
+        if let Some((kubernetes, api)) = config.kubernetes().zip(api) {
+            upgrade::check(kubernetes, api, &data).await?;
+        }
+
         let backup = if config.replica().is_some() {
             api
         } else {
@@ -147,15 +153,7 @@ async fn restore(backup: &StateBackup) {
 fn load_last_view(store: &Store) -> Result<FederationView, Failure> {
     match store.load() {
         Ok(found) => Ok(found.unwrap_or_default()),
-        Err(
-            error @ (LoadError::File(_)
-            | LoadError::UnsupportedVersion { .. }
-            | LoadError::OtherCluster { .. }),
-        ) => Err(Failure::new(Exit::Io, error)),
-        Err(
-            error
-            @ (LoadError::UnknownFormat(_) | LoadError::Damaged(_) | LoadError::Decode { .. }),
-        ) => {
+        Err(LoadError::File(error @ StateFileError::Damaged { .. })) => {
             let renamed = store.path().with_extension("damaged");
             tracing::error!(
                 error = %chain(&error),
@@ -165,5 +163,6 @@ fn load_last_view(store: &Store) -> Result<FederationView, Failure> {
             std::fs::rename(store.path(), &renamed).or_exit(Exit::Io)?;
             Ok(FederationView::default())
         }
+        Err(error) => Err(Failure::new(Exit::Io, error)),
     }
 }

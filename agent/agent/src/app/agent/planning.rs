@@ -20,7 +20,7 @@ use crate::ca::trust_rollout::TrustRolloutTracker;
 use crate::config::Config;
 use crate::control::probes::Probes;
 use crate::federation::notices;
-use crate::federation::publication::{self, GatewaySupport};
+use crate::federation::publication;
 use crate::gateway_hosts::{GatewayHosts, HostResolver};
 use crate::global_hosts::GlobalHosts;
 use crate::health_checks::{self, HealthCheckResults};
@@ -29,7 +29,7 @@ use crate::planner::capabilities::Capability;
 use crate::planner::import_budget::ImportBudget;
 use crate::planner::{
     ClientAccessTracker, Exports, FilterSupport, KubernetesPlanner, LocalViewCache, MeshPlanner,
-    Outputs, Planner, Publisher, ViewTracker, own_gateways,
+    Outputs, Planner, Publisher, ViewTracker, own_gateways, save_local_paths,
 };
 use crate::source::SourceState;
 use crate::status::StatusPage;
@@ -81,18 +81,16 @@ impl PlannerParts {
             let at_start = capability.is_assumed_at_start(&view, &config.cluster);
             capability.start(at_start, status.gateways.clone(), process)
         };
-        let lists_endpoints = follow(Capability::SelectsEndpoints);
         let keeps_connections = follow(Capability::KeepsConnections);
-        let knows_paths = follow(Capability::KnowsPaths);
         let filter_support = FilterSupport {
             is_assumed: follow(Capability::FiltersClients),
             is_confirmed: Capability::FiltersClients.start(false, status.gateways.clone(), process),
         };
 
-        let stored = export_settings::load(&shared.data);
-        let (saved, settings) = watch::channel(Some(stored.clone()));
-        let saving =
-            export_settings::save_changes(Arc::clone(&shared.data), settings, drain.clone());
+        let file = export_settings::file(&shared.data);
+        let stored = file.load_or_log().unwrap_or_default();
+        let (saved, settings) = watch::channel(stored.clone());
+        let saving = file.save_changes(settings, Some, Duration::ZERO, drain.clone());
         tasks.spawn("settings of exports", saving);
 
         self.health_checks
@@ -129,10 +127,6 @@ impl PlannerParts {
         // Only now, because the resolver forgets the saved answers of names that are not in use.
         tasks.spawn("gateway host names", self.host_resolver.run(drain.clone()));
 
-        let support = GatewaySupport {
-            lists_endpoints: *lists_endpoints.borrow(),
-            knows_paths: *knows_paths.borrow(),
-        };
         let checks = health_checks::run(status.local.clone(), self.health_checks, drain.clone());
         tasks.spawn("health checks", checks);
         tasks.spawn("notices", notices::run(status.clone(), drain.clone()));
@@ -146,7 +140,6 @@ impl PlannerParts {
             gateways,
             &hosts,
             &local,
-            support,
         );
         let handover = effective_view.effective.handover(&local);
         handover.add_to(&mut publication.registration);
@@ -161,8 +154,6 @@ impl PlannerParts {
             config: Arc::clone(config),
             instance: shared.data.instance().clone(),
             ingress_hosts,
-            lists_endpoints,
-            knows_paths,
             last: Memo::default(),
             publication: watch::Sender::new(Arc::new(publication)),
             local: self.local,
@@ -186,7 +177,6 @@ impl PlannerParts {
                 .with_links(stored.links),
             gateway_hosts,
             leadership: shared.leadership.clone(),
-            has_earlier_replica: watch::channel(false).1,
             effective_view,
             exports,
             budget: self.budget,
@@ -196,6 +186,7 @@ impl PlannerParts {
             kubernetes,
             publisher,
             outputs,
+            listed_gateways: save_local_paths(config, process),
             metrics: shared.metrics.clone(),
         })
     }

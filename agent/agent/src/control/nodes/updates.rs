@@ -112,7 +112,7 @@ pub(super) fn updates(mut node: NodeReceiver, version: u32) -> impl Stream<Item 
                 };
 
                 let sequence = next.sequence;
-                let update = Update::new(last.as_ref().map(|last| &last.view), &next.view, version);
+                let update = Update::new(last.as_ref().map(|last| &last.view), &next.view);
                 let has_new_sequence = last
                     .replace(next)
                     .is_none_or(|last| last.sequence != sequence);

@@ -71,7 +71,7 @@ async fn replicas_share_a_limit_while_one_of_them_leads() {
     let link = watch::Sender::new(Some(LeaderClient::connect(url).await.unwrap()));
     let follower = replica().with_leader(link.subscribe());
 
-    // A replica of the previous release, which sends no namespace, has used all counters.
+    // Another namespace has used all counters.
     let limit = |client: usize| {
         let counter = Counter::new("many/limits/0", &client.to_string(), 60_000, NOW);
         Limit {
@@ -87,7 +87,7 @@ async fn replicas_share_a_limit_while_one_of_them_leads() {
     };
     let request = CountRequest {
         limits: (0..MAX_COUNTERS).map(limit).collect(),
-        ..CountRequest::default()
+        namespace: "many".to_owned(),
     };
     assert_eq!(leader.count_locally(request).unwrap(), Counted::Allowed);
 

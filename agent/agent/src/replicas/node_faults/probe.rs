@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use agent_kubernetes::system_pods::{Component, DnsPod, SystemPod};
+use agent_kubernetes::system_pods::{DnsPod, SystemPod};
 use futures::future::{join, join_all};
 use futures::{Stream, stream};
 use tokio::net::TcpStream;
@@ -60,10 +60,6 @@ async fn probe_all(http: &reqwest::Client, pods: Vec<SystemPod>, dns_pods: Vec<D
 }
 
 async fn probe_pod(http: &reqwest::Client, pod: SystemPod) -> Option<PodProbe> {
-    if pod.component == Component::SoleAgent {
-        return None;
-    }
-
     let address = pod.admin?;
     let request = http.get(format!("http://{address}/livez")).send();
     let (handshake, response) = join(connect(address), request).await;

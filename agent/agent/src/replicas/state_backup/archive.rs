@@ -1,8 +1,8 @@
 //! The files of the last valid state in a gzip stream: for each of [`FILES`], its length (8 bytes,
 //! big-endian) and its content. A missing file is empty.
 //!
-//! Release 0.3 reads only the first gzip member, so the files that it does not know are in a
-//! second.
+//! The archives of release 0.3 and earlier end after [`REQUIRED_FILES`]. Those of releases 0.4 and
+//! 0.5 have two gzip members. Release 0.5 rejects an archive with more files.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 
@@ -23,8 +23,8 @@ pub(super) const FILES: [&str; 4] = [
     VIEW,
     export_settings::FILE,
 ];
-/// The number of files in the first gzip member.
-const FIRST_MEMBER: usize = 3;
+/// The number of files that each archive has.
+const REQUIRED_FILES: usize = 3;
 
 /// The archive cannot be created or unpacked.
 #[derive(Debug, thiserror::Error)]
@@ -39,11 +39,10 @@ pub enum ArchiveError {
 
 /// Blocking.
 pub(super) fn pack(data: &DataDir) -> Result<Vec<u8>, ArchiveError> {
-    let (first, second) = FILES.split_at(FIRST_MEMBER);
-    Ok([pack_member(data, first)?, pack_member(data, second)?].concat())
+    pack_files(data, &FILES)
 }
 
-fn pack_member(data: &DataDir, names: &[&str]) -> Result<Vec<u8>, ArchiveError> {
+fn pack_files(data: &DataDir, names: &[&str]) -> Result<Vec<u8>, ArchiveError> {
     let mut archive = GzEncoder::new(Vec::new(), Compression::default());
     for name in names {
         let content = match files::read_bounded(&data.file(name), MAX_FILE) {
@@ -63,7 +62,7 @@ pub(super) fn unpack(archive: &[u8], data: &DataDir) -> Result<(), ArchiveError>
 
     let mut contents = Vec::new();
     for name in FILES {
-        if contents.len() == FIRST_MEMBER && stream.fill_buf()?.is_empty() {
+        if contents.len() == REQUIRED_FILES && stream.fill_buf()?.is_empty() {
             break;
         }
 
@@ -113,31 +112,27 @@ mod tests {
         std::fs::write(from.file(FILES[3]), "settings").unwrap();
 
         let archive = pack(&from).unwrap();
-        let earlier = pack_member(&from, &FILES[..FIRST_MEMBER]).unwrap();
-        for length in (0..archive.len()).filter(|length| *length != earlier.len()) {
+        for length in 0..archive.len() {
             assert!(unpack(&archive[..length], &to).is_err(), "{length}");
         }
 
         assert!(FILES.iter().all(|name| !to.file(name).exists()));
 
-        unpack(&earlier, &to).unwrap();
-        assert!(to.file(VIEW).exists() && !to.file(FILES[3]).exists());
+        let short = pack_files(&from, &FILES[..REQUIRED_FILES]).unwrap();
+        let rest = pack_files(&from, &FILES[REQUIRED_FILES..]).unwrap();
+        let two_members = [short.clone(), rest].concat();
+        for (archive, settings) in [
+            (short, ""),
+            (two_members, "settings"),
+            (archive, "settings"),
+        ] {
+            unpack(&archive, &to).unwrap();
+            let read = FILES.map(|name| std::fs::read_to_string(to.file(name)).unwrap_or_default());
+            assert_eq!(read, ["objects", "", "view", settings]);
 
-        unpack(&archive, &to).unwrap();
-        let read = FILES.map(|name| std::fs::read_to_string(to.file(name)).unwrap_or_default());
-        assert_eq!(read, ["objects", "", "view", "settings"]);
-
-        let first_member = |archive: &[u8]| {
-            let mut content = Vec::new();
-            flate2::read::GzDecoder::new(archive)
-                .read_to_end(&mut content)
-                .unwrap();
-            content
-        };
-        assert_eq!(
-            first_member(&archive),
-            first_member(&earlier),
-            "as release 0.3 reads it"
-        );
+            for name in FILES {
+                std::fs::write(to.file(name), "").unwrap();
+            }
+        }
     }
 }

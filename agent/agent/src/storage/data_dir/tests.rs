@@ -132,26 +132,26 @@ fn copy_of_other_cluster_or_newer_version_changes_nothing() {
 }
 
 #[test]
-fn only_a_new_installation_defaults_to_cluster_ips() {
+fn upgrade_is_recorded_for_later_pods_and_for_a_rollback() {
     let root = tempfile::tempdir().unwrap();
-    let mut copy = identity_of(&root.path().join("new"));
-    assert!(
-        open_with(&root.path().join("second pod"), "east", &copy)
-            .unwrap()
-            .defaults_to_cluster_ips()
-    );
+    let open_pod = |name: &str, copy: &IdentityFiles| {
+        open_with(&root.path().join(name), "east", copy).unwrap()
+    };
+    let owner =
+        |files: &IdentityFiles| serde_json::from_slice::<serde_json::Value>(&files[OWNER]).unwrap();
 
-    let mut owner: serde_json::Value = serde_json::from_slice(&copy[OWNER]).unwrap();
-    owner
-        .as_object_mut()
-        .unwrap()
-        .remove("cluster_ips")
-        .unwrap();
+    let new = identity_of(&root.path().join("new"));
+    assert!(!open_pod("second", &new).awaits_upgrade());
+    assert_eq!(owner(&new)["cluster_ips"], true);
 
-    copy.insert(OWNER.to_owned(), owner.to_string().into_bytes().into());
-    assert!(
-        !open_with(&root.path().join("upgraded"), "east", &copy)
-            .unwrap()
-            .defaults_to_cluster_ips()
-    );
+    let mut earlier = owner(&new);
+    let fields = earlier.as_object_mut().unwrap();
+    fields.retain(|name, _| !["cluster_ips", "after_0_5"].contains(&name.as_str()));
+    let mut copy = new.clone();
+    copy.insert(OWNER.to_owned(), earlier.to_string().into_bytes().into());
+
+    let upgraded = open_pod("upgraded", &copy);
+    assert!(upgraded.awaits_upgrade());
+    upgraded.record_upgrade().unwrap();
+    assert_eq!(upgraded.identity_files().unwrap(), new);
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use agent_data_plane::ExportedPort;
 use agent_policy::{Call, Connection, ConnectionChecks, Request, Sent, Verdict};
 use agent_testkit::clusterset::{exported_route, port};
-use agent_testkit::resources::resource;
+use agent_testkit::resources::{pod, resource};
 use federation_model::testing::parse;
 use federation_model::{ExportScope, Revoked, SpiffeId};
 use federation_testkit::{DEADLINE, eventually};
@@ -155,9 +155,13 @@ async fn apply(target: &mut Target, case: &Case, forward: &Value) -> ConnectionC
         bundle.revoked = revoked.map(Revoked::Identity).collect();
     }
 
+    // The clients have the address of a pod that many policies name.
+    let mut caller = pod("caller", "web", target.client, json!({}));
+    caller["metadata"]["namespace"] = "shop".into();
+
     target
         .sidecar
-        .publish(&[case.resources.clone(), vec![forward.clone()]].concat())
+        .publish(&[case.resources.clone(), vec![forward.clone(), caller]].concat())
         .await;
 
     let ir = target

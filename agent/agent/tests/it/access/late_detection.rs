@@ -1,8 +1,10 @@
 //! Clients that pause before they send, at a real sidecar. The test has its own network, with the
 //! rules of a pod.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use agent_data_plane::DETECTION_TIME;
 use agent_inject::options::PodOptions;
@@ -13,6 +15,7 @@ use federation_testkit::within_deadline;
 use federation_trust::SharedIdentity;
 use federation_trust::authorize::AllowAll;
 use federation_trust::tls::{ClientTls, ServerAuth, client_config};
+use futures::future::join_all;
 use serde_json::json;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -26,6 +29,8 @@ use crate::support::sidecar::Sidecar;
 const WEB: u16 = 3_000;
 const WEB_GREETING: u16 = 3_001;
 const GREETING: u16 = 7_000;
+/// A port of no Service, whose application each test starts itself.
+pub(super) const OTHER: u16 = 8_080;
 const REQUEST: &str =
     "GET / HTTP/1.1\r\nhost: web\r\nconnection: close\r\nx-forwarded-client-cert: forged\r\n\r\n";
 
@@ -50,20 +55,27 @@ async fn start_application(address: SocketAddr, greeting: &'static str) {
     });
 }
 
-async fn start() -> Sidecar {
+pub(super) async fn start() -> Sidecar {
     let mut sidecar = Sidecar::start().await;
     let pod = sidecar.pod;
 
+    // A user namespace has only one user, so a mark tells the clients from Envoy.
+    let rules = agent_inject::capture::rules(&PodOptions::default(), 1337)
+        .replace("@waiting meta skuid 1337", "@waiting meta mark 0");
+
     // The rules of a pod do not redirect its own connections.
     shell(&format!(
-        "nft -f - <<'END'\n{}
+        "nft -f - <<'END'\n{rules}
         table ip test {{
+          chain mark_clients {{
+            type filter hook output priority -150
+            meta priority != 0:6 ip daddr {pod} tcp dport {{ {WEB}, {WEB_GREETING}, {GREETING}, {OTHER} }} meta mark set 1
+          }}
           chain clients {{
             type nat hook output priority -101
-            meta priority != 0:6 ip daddr {pod} tcp dport {{ {WEB}, {WEB_GREETING}, {GREETING} }} redirect to :{INBOUND}
+            meta mark 1 meta l4proto tcp redirect to :{INBOUND}
           }}
-        }}\nEND",
-        agent_inject::capture::rules(&PodOptions::default(), 1337)
+        }}\nEND"
     ));
 
     for (name, cluster_ip, port, target, greeting) in [
@@ -191,4 +203,64 @@ fn sidecar_forwards_other_protocols_on_undeclared_ports() {
         // Returns only if Envoy closes the connection of a client that leaves without data.
         send_slowly(&sidecar, false, &[""], true).await;
     });
+}
+
+/// Each client pauses, announces no HTTP, or sends what only the application may take for HTTP.
+#[test]
+fn no_client_avoids_a_required_token_on_an_undeclared_port() {
+    in_network_namespace(async {
+        let mut sidecar = start().await;
+        start_application((sidecar.pod, OTHER).into(), "").await;
+
+        let mut earlier = connect(&sidecar, GREETING, false).await;
+        assert_eq!(within_deadline(earlier.read_u8()).await.unwrap(), b'h');
+
+        let keys = json!({"keys": [{"kty": "oct", "alg": "HS256", "k": "c2VjcmV0LW9mLXRoaXMtdGVzdC1vbmx5LTAxMjM0NTY3"}]});
+        let rule = json!({"issuer": "issuer", "jwks": keys.to_string(), "presence": "REQUIRED"});
+        let policy = resource("RequestAuthentication", "all", json!({"jwtRules": [rule]}));
+        sidecar.apply(&[policy]).await;
+
+        let requests = [
+            REQUEST,
+            "\r\nGET / HTTP/1.1\r\nhost: web\r\n\r\n",
+            "GET  /  HTTP/1.1\n\n",
+            "\0binary\n",
+        ];
+        let mut clients = Vec::new();
+        for port in [WEB, OTHER] {
+            for is_mtls in [false, true] {
+                for pause in [Duration::ZERO, DETECTION_TIME * 3] {
+                    clients.extend(
+                        requests.map(|request| status(&sidecar, port, is_mtls, pause, request)),
+                    );
+                }
+            }
+        }
+
+        let statuses = BTreeSet::from_iter(join_all(clients).await);
+        assert_eq!(
+            statuses,
+            ["HTTP/1.1 400", "HTTP/1.1 401"].map(str::to_owned).into()
+        );
+        let _reset = within_deadline(earlier.read_to_end(&mut Vec::new())).await;
+    });
+}
+
+/// The start of the response to a request after a pause.
+async fn status(
+    sidecar: &Sidecar,
+    port: u16,
+    is_mtls: bool,
+    pause: Duration,
+    request: &str,
+) -> String {
+    let mut stream = connect(sidecar, port, is_mtls).await;
+    timeout(pause, stream.read_u8()).await.unwrap_err();
+    stream.write_all(request.as_bytes()).await.unwrap();
+
+    let mut start = [0; "HTTP/1.1 200".len()];
+    within_deadline(stream.read_exact(&mut start))
+        .await
+        .unwrap();
+    String::from_utf8_lossy(&start).into_owned()
 }

@@ -4,8 +4,8 @@ use std::fs;
 use std::ops::Range;
 use std::sync::Arc;
 
+use agent_api::gateway::CalledRequest;
 use agent_api::gateway::gateway_control_client::GatewayControlClient;
-use agent_api::gateway::{CalledRequest, WatchRequest};
 use agent_data_plane::GatewayConfig;
 use federation_kit::grpc::connect_local;
 use federation_model::testing::{self, parse};
@@ -18,6 +18,7 @@ use tempfile::TempDir;
 
 use super::{ECHO, EXPORT, config, create_root};
 use crate::support::agent::RunningAgent;
+use crate::support::gateway::{next_config, watch_request};
 
 /// East has one endpoint in zone `a`, which takes 100 calls per second. West has no limit.
 async fn start() -> (Arc<Federation>, FakeServer, TempDir, RunningAgent) {
@@ -64,15 +65,13 @@ async fn start() -> (Arc<Federation>, FakeServer, TempDir, RunningAgent) {
 /// Waits for a configuration in which these clusters have the first priority.
 async fn wait_for_targets(agent: &RunningAgent, expected: &[&str]) -> GatewayConfig {
     let mut client = GatewayControlClient::new(connect_local(&agent.addresses.local));
-    let request = WatchRequest {
-        gateway: "gateway".to_owned(),
-        ..WatchRequest::default()
-    };
+    let request = watch_request("gateway");
     let mut configs = client.watch(request).await.unwrap().into_inner();
 
+    let mut last = None;
     loop {
         let message = within_deadline(configs.message()).await.unwrap().unwrap();
-        let config = GatewayConfig::try_from(message).unwrap();
+        let config = next_config(last.as_ref(), message);
         let first = &config.egress[&parse("demo/echo:80")].groups[0].targets;
         if first
             .iter()
@@ -81,6 +80,7 @@ async fn wait_for_targets(agent: &RunningAgent, expected: &[&str]) -> GatewayCon
         {
             return config;
         }
+        last = Some(config);
     }
 }
 

@@ -297,34 +297,12 @@ fn only_gateways_of_the_operator_run_in_the_system_namespace_and_have_the_priori
         ]
     );
     let in_files = |reason| findings(&all(), &Inventory::default(), &settings, reason);
-    assert_eq!(
-        in_files(Reason::GatewayMoved),
-        ["shop/old", "team/private", "team/same-selector"]
-    );
     assert_eq!(in_files(Reason::ServerConflict), [""; 0]);
 
     settings.semantics = Semantics::Istio;
     settings.ingress.gateways =
         serde_json::from_value(json!([{"name": "partners", "namespace": "edge"}])).unwrap();
     assert_eq!(deployments(&settings)[0], "edge/partners [2] true");
-}
-
-#[test]
-fn moved_gateway_is_reported_while_its_earlier_pods_run() {
-    let mut all = resources(NEIGHBORS, &[], &[]);
-    let moved = |all: &Resources| {
-        let inventory = Inventory::without_federation(&all.objects, Some(&all.mesh), &settings());
-        findings(all, &inventory, &settings(), Reason::GatewayMoved)
-    };
-    assert_eq!(moved(&all), [""; 0]);
-
-    let labels = json!({"gateway.networking.k8s.io/gateway-name": "app_old", "app.kubernetes.io/managed-by": "isthmus-gateway"});
-    let earlier = in_namespace(
-        "isthmus-system",
-        vec![pod("old", "old", "10.1.0.9", labels)],
-    );
-    all.mesh.pods_without_sidecar = Resources::decode(&earlier).mesh.pods;
-    assert_eq!(moved(&all), ["shop/old"]);
 }
 
 #[test]
@@ -346,7 +324,7 @@ Secret shop/private: {tls.crt: chain, tls.key: key}";
     door["metadata"]["annotations"] = json!({"inject.istio.io/templates": "gateway"});
     let all = || resources(text, &[], &in_namespace("shop", vec![door.clone()]));
 
-    for (settings, gateways, ports, certificates, moved) in [
+    for (settings, gateways, ports, certificates, reported) in [
         (
             settings(),
             vec!["shop/door", "team/istio-door"],
@@ -370,9 +348,9 @@ Secret shop/private: {tls.crt: chain, tls.key: key}";
                 &all(),
                 &Inventory::new(&translation),
                 &settings,
-                Reason::GatewayMoved
+                Reason::NotRootNamespace
             ),
-            moved
+            reported
         );
     }
 }

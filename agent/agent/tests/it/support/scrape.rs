@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use agent_inject::bootstrap::{METRICS_PORT, Pod, render};
-use agent_inject::scrape::ScrapeTarget;
+use agent_inject::scrape::{NODE_KEY, ScrapeTarget};
 use serde_json::{Value, json};
 
 /// Copies what telemetry needs from the bootstrap that the injector writes for a pod.
@@ -61,8 +61,9 @@ pub fn add_metrics_listener(bootstrap: &mut Value, pod: IpAddr, targets: &[Scrap
 
     bootstrap["admin"] = injected["admin"].clone();
     bootstrap["stats_eviction_interval"] = injected["stats_eviction_interval"].clone();
-    bootstrap["node"]["metadata"]["isthmus_telemetry"] =
-        injected["node"]["metadata"]["isthmus_telemetry"].clone();
+    for key in ["isthmus_telemetry", NODE_KEY] {
+        bootstrap["node"]["metadata"][key] = injected["node"]["metadata"][key].clone();
+    }
 }
 
 /// The series of a scrape, with their values.

@@ -1,6 +1,7 @@
 //! The standard metrics.
 
 use agent_inject::scrape::ScrapeTarget;
+use agent_testkit::resources::resource;
 use axum::routing;
 use federation_testkit::addresses::{unused_address, unused_port};
 use federation_testkit::{DEADLINE, eventually};
@@ -177,7 +178,7 @@ async fn page_has_the_metrics_of_the_application() {
         path: "/own?a=1".to_owned(),
     });
 
-    let sidecar = Sidecar::start_with(Some(&targets)).await;
+    let mut sidecar = Sidecar::start_with(Some(&targets)).await;
     let listener = TcpListener::bind((sidecar.pod, up)).await.unwrap();
     let application =
         axum::Router::new().route("/own", routing::get(async || "orders_total 7\n# EOF\n"));
@@ -196,4 +197,25 @@ async fn page_has_the_metrics_of_the_application() {
         .series("isthmus_application_scrape_up", &[])
         .map(|(_, state)| *state);
     assert_eq!(states.collect::<Vec<_>>(), [1.0, 0.0]);
+
+    let to_path = json!({"to": [{"operation": {"paths": ["/own"]}}]});
+    let to_port = json!({"to": [{"operation": {"ports": [up.to_string()]}}]});
+    let from_elsewhere = json!({"from": [{"source": {"ipBlocks": ["10.0.0.0/8"]}}]});
+    for (policy, orders) in [
+        (json!({}), 0),
+        (json!({"rules": [to_path]}), 7),
+        (json!({"action": "DENY", "rules": [to_port]}), 0),
+        (json!({"action": "AUDIT", "rules": [to_port]}), 7),
+        (json!({"rules": [from_elsewhere]}), 0),
+    ] {
+        let policy = resource("AuthorizationPolicy", "metrics", policy);
+        sidecar.apply(std::slice::from_ref(&policy)).await;
+
+        let follows_policy = async || {
+            let page = Page::scrape(sidecar.pod).await;
+            page.sum("orders_total", &[]) == orders && page.sum("envoy_server_live", &[]) == 1
+        };
+        let followed = eventually(DEADLINE, follows_policy).await;
+        assert!(followed.is_ok(), "{policy}");
+    }
 }

@@ -60,11 +60,8 @@ async fn rejected_write_is_reported_and_not_retried_until_it_changes() {
 #[tokio::test(start_paused = true)]
 async fn import_is_not_ready_while_a_quota_rejects_its_service() {
     let harness = Harness::new(0);
-    let derived = agent_mcs::names::derived_name(&"demo/s0".parse().unwrap());
-    let path = format!("services/{}", derived.name);
-
     harness.fake.inject(
-        &path,
+        "services/s0-clusterset",
         3,
         respond(403, "services \"x\" is forbidden: exceeded quota: q"),
     );

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use agent_data_plane::ServicePortId;
 use agent_exports::LocalView;
+use agent_imports::pod_access::{PodAccess, ServiceAccess};
 use agent_imports::{PlanConfig, VipView};
 use agent_mcs::{CatalogBuilder, EgressPorts, Input, PortRange};
 use federation_model::{
@@ -20,6 +21,10 @@ pub(crate) fn input(services: usize, port: u16) -> Input {
     };
     let mut egress = EgressPorts::new(PortRange::default());
     let mut ports = Vec::new();
+    let mut pod_access = PodAccess {
+        has_derived_services: true,
+        ..PodAccess::default()
+    };
 
     for cluster in ["east", "west"] {
         let cluster = member(cluster);
@@ -33,6 +38,12 @@ pub(crate) fn input(services: usize, port: u16) -> Input {
             service: service.clone(),
             port: port.try_into().unwrap(),
         });
+
+        let access = ServiceAccess {
+            cluster_ips: vec!["10.96.0.9".parse().unwrap()],
+            ..ServiceAccess::default()
+        };
+        pod_access.services.insert(service.clone(), access);
 
         view.vips.insert(
             service.clone(),
@@ -57,7 +68,7 @@ pub(crate) fn input(services: usize, port: u16) -> Input {
             vip_view: VipView::unmapped(),
             listen_ports: None,
             namespaces: None,
-            pod_access: Default::default(),
+            pod_access,
             paths: agent_imports::LocalPaths::default(),
         }),
         clusterset: "example".parse().unwrap(),

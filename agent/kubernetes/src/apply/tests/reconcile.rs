@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_mcs::names::derived_name;
 use agent_testkit::fake_api::objects::put;
 use federation_testkit::eventually;
 use serde_json::json;
@@ -17,33 +16,26 @@ async fn import_gets_all_objects_and_then_nothing_is_written() {
     let harness = Harness::new(3);
     harness.settled().await;
 
-    let derived = derived_name(&"demo/s0".parse().unwrap());
     harness.fake.edit(|store| {
         let import = store.get(&key("serviceimports", "demo/s0")).unwrap();
-        assert_eq!(import["spec"]["ips"], json!(["240.240.0.1"]));
+        assert_eq!(import["spec"]["ips"], json!(["10.96.0.9"]));
         assert_eq!(import["status"]["clusters"][0]["cluster"], "west");
         assert_eq!(
             import["metadata"]["labels"]["app.kubernetes.io/managed-by"],
             "isthmus"
         );
 
-        let service = store
-            .get(&key("services", &format!("demo/{}", derived.name)))
-            .unwrap();
-        assert_eq!(
-            service["status"]["loadBalancer"]["ingress"][0]["ip"],
-            "240.240.0.1"
-        );
-
+        let service = store.get(&key("services", "demo/s0-clusterset")).unwrap();
+        assert_eq!(service["spec"]["type"], "ClusterIP");
         assert_eq!(
             service["metadata"]["ownerReferences"][0]["uid"],
             import["metadata"]["uid"]
         );
     });
 
-    // For each service: two objects with a status (two writes each) and two slices. Besides, two
+    // For each service: the import, its status, the derived Service and two slices. Besides, two
     // ClusterProperties.
-    assert_eq!(harness.fake.calls().len(), 3 * 6 + 2);
+    assert_eq!(harness.fake.calls().len(), 3 * 5 + 2);
 
     harness.fake.clear_calls();
     harness
@@ -63,7 +55,7 @@ async fn nothing_is_written_twice_while_watches_are_behind() {
     harness.settled().await;
     assert_eq!(
         harness.fake.calls().len(),
-        80 * 6 + 2,
+        80 * 5 + 2,
         "dependent objects are written without waiting for watches"
     );
 
@@ -71,7 +63,7 @@ async fn nothing_is_written_twice_while_watches_are_behind() {
     harness.fake.set_watches_deliver(true);
     harness.input.send_replace(Arc::new(fixture::input(80, 80)));
     tokio::time::sleep(LONG).await;
-    assert_eq!(harness.fake.calls().len(), 80 * 6 + 2);
+    assert_eq!(harness.fake.calls().len(), 80 * 5 + 2);
 }
 
 #[tokio::test(start_paused = true)]
@@ -123,7 +115,7 @@ async fn manual_change_is_reverted_and_removed_export_deleted() {
     harness.fake.edit(|store| {
         assert_eq!(
             store.get(&import).unwrap()["spec"]["ips"],
-            json!(["240.240.0.1"])
+            json!(["10.96.0.9"])
         )
     });
 

@@ -1,6 +1,22 @@
 //! Complete and damaged files.
 
+use std::path::Path;
+
+use federation_kit::state_file::StateFileError;
+
 use super::*;
+
+fn read(path: &Path) -> Result<Option<Snapshot>, StateFileError> {
+    file(path.to_owned()).load()
+}
+
+fn write(path: &Path, objects: LocalObjects) {
+    let snapshot = Snapshot {
+        objects,
+        age_at_start: Duration::ZERO,
+    };
+    file(path.to_owned()).save(&snapshot).unwrap();
+}
 
 fn objects() -> LocalObjects {
     let mut objects = LocalObjects::default();
@@ -16,7 +32,7 @@ fn snapshot_is_read_as_written() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("snapshot");
     assert!(read(&path).unwrap().is_none());
-    write(&path, &objects()).unwrap();
+    write(&path, objects());
     assert_eq!(read(&path).unwrap().unwrap().objects, objects());
 }
 
@@ -24,7 +40,7 @@ fn snapshot_is_read_as_written() {
 fn damaged_snapshot_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("snapshot");
-    write(&path, &objects()).unwrap();
+    write(&path, objects());
 
     let complete = std::fs::read(&path).unwrap();
     let newer =

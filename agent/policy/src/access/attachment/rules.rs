@@ -107,10 +107,7 @@ impl Attachment {
             return None;
         }
 
-        let when = vec![Condition {
-            attribute: Attribute::Identity(clients),
-            is_negated: false,
-        }];
+        let when = vec![Condition::new(Attribute::Identity(clients), false)];
 
         Some(added(
             "ingress gateways",
@@ -191,6 +188,7 @@ fn stand_for_clients(
     for Condition {
         attribute,
         is_negated,
+        ..
     } in conditions_mut(&mut wide.rule)
     {
         let Attribute::Identity(clients) = attribute else {
@@ -310,10 +308,7 @@ fn added(id: &str, description: &str, when: Vec<Condition>) -> NamedRule {
 }
 
 fn on_ports(ports: BTreeSet<NonZeroU16>, is_negated: bool) -> Condition {
-    Condition {
-        attribute: Attribute::Port(ports.into_iter().collect()),
-        is_negated,
-    }
+    Condition::new(Attribute::Port(ports.into_iter().collect()), is_negated)
 }
 
 fn target_ports(map: &PortMap) -> impl Iterator<Item = NonZeroU16> {

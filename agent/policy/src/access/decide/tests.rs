@@ -12,10 +12,9 @@ use crate::{
 
 fn policies(all: Vec<(PolicyAction, Vec<Attribute>)>) -> SecurityPolicies {
     let policy = |(index, (action, conditions)): (usize, (PolicyAction, Vec<Attribute>))| {
-        let when = conditions.into_iter().map(|attribute| Condition {
-            attribute,
-            is_negated: false,
-        });
+        let when = conditions
+            .into_iter()
+            .map(|attribute| Condition::new(attribute, false));
         let rule = AuthorizationRule {
             when: when.collect(),
             ..AuthorizationRule::default()

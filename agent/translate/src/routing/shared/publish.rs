@@ -152,8 +152,8 @@ fn note(
                 ),
             };
             return Some(format!(
-                "clients in other clusters do not follow {kind} {key}, and reach all pods of the \
-                 Service{advice}"
+                "clients in other clusters do not follow {kind} {key}, and reach each pod to which it \
+                 sends ordinary requests{advice}"
             ));
         }
 

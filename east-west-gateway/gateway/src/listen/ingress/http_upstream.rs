@@ -18,7 +18,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep, sleep};
 
-use crate::relay;
+use crate::relay::Close;
 use crate::tls::http_rejection::http_response;
 use crate::tracker::EndpointRecorder;
 
@@ -64,10 +64,10 @@ impl<'a> HttpUpstream<'a> {
         }
     }
 
-    /// Makes the next close send a reset.
-    pub(super) fn reset(&self) {
+    /// Applies to the present connection. Later connections are reset until the next call.
+    pub(super) fn set_close(&self, close: Close) {
         if let State::Connected(server) = &self.state {
-            relay::reset(server);
+            close.set(server);
         }
     }
 
@@ -93,6 +93,7 @@ impl<'a> HttpUpstream<'a> {
         };
 
         if is_stale {
+            Close::Orderly.set(server);
             self.state = State::Disconnected;
             self.endpoint.record(None);
         }
@@ -152,7 +153,10 @@ impl AsyncWrite for HttpUpstream<'_> {
                 }
                 State::Disconnected => State::Connecting((this.connect)()),
                 State::Connecting(connecting) => match ready!(connecting.poll_unpin(cx)) {
-                    Ok(server) => State::Connected(server),
+                    Ok(server) => {
+                        Close::Reset.set(&server);
+                        State::Connected(server)
+                    }
                     Err(reason) if reason.is_hidden() => State::Ending(Cursor::default()),
                     Err(reason) => State::Ending(Cursor::new(http_response(reason))),
                 },

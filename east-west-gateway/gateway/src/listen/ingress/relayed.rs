@@ -10,7 +10,7 @@ use futures::future::Either;
 use crate::forwarded::ForwardGuard;
 use crate::metrics::{Bytes, Direction, Mode};
 use crate::proxy_state::ProxyState;
-use crate::relay::{self, RelayOutcome};
+use crate::relay::{self, Close, RelayOutcome};
 use crate::reverse::copy::{Side, copy_tls};
 use crate::tracker::TrackedConnection;
 
@@ -67,6 +67,7 @@ impl Relayed {
     )]
     pub(crate) fn run(&mut self, proxy: &ProxyState) -> impl Future<Output = ()> {
         async move {
+            self.set_close(Close::Reset);
             let Self {
                 sides: [client, server],
                 tracked,
@@ -87,7 +88,7 @@ impl Relayed {
                         bytes,
                         &proxy.relay_limits,
                         tracked,
-                        |_, _| (),
+                        |_, _, _| (),
                     ))
                 });
 
@@ -98,12 +99,16 @@ impl Relayed {
                 .await
             };
 
-            if !matches!(outcome, RelayOutcome::Finished) {
-                self.sides
-                    .iter()
-                    .for_each(|side| relay::reset(&side.stream));
+            if matches!(outcome, RelayOutcome::Finished) {
+                self.set_close(Close::Orderly);
             }
             proxy.record_close(&self.tracked.log, &outcome);
+        }
+    }
+
+    fn set_close(&self, close: Close) {
+        for side in &self.sides {
+            close.set(&side.stream);
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Adds sessions to a pool. Each handshake has its own task, so it also completes if its connection
 //! has gone to another target.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +10,7 @@ use east_west_gateway_data_path::dial::{self, DialError, MtlsTarget};
 use east_west_gateway_route::decide::TUNNEL_ALPN;
 use east_west_gateway_route::session::placement::MAX_SPREAD;
 use federation_model::TrustDomain;
+use federation_model::release::UPGRADE_FIRST;
 use rand::seq::IndexedRandom;
 use tokio::sync::{OwnedSemaphorePermit, SetOnce};
 use tokio::time::Instant;
@@ -16,8 +18,6 @@ use tokio::time::Instant;
 use super::pool::{Pool, PoolState};
 use super::session::Session;
 
-/// How long a gateway of a release without sessions is remembered.
-const OLD_GATEWAY_TIME: Duration = Duration::from_secs(60);
 /// After a failed handshake, the pool adds no spares for this time.
 const PAUSE: Duration = Duration::from_secs(1);
 /// Maximum number of handshakes for spares at a time.
@@ -39,7 +39,6 @@ pub(super) struct Dials {
     /// The handshakes for which connections wait.
     urgent: Vec<(Instant, DialResult)>,
     failed_at: Option<Instant>,
-    met_old_gateway_at: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -73,15 +72,9 @@ impl Dials {
         }
     }
 
-    /// Whether the address has a gateway of a release without sessions.
-    pub(super) fn lacks_sessions(&self) -> bool {
-        self.met_old_gateway_at
-            .is_some_and(|at| at.elapsed() < OLD_GATEWAY_TIME)
-    }
-
     /// Whether a further handshake would probably yield no session.
     pub(super) fn is_paused(&self) -> bool {
-        self.lacks_sessions() || self.failed_at.is_some_and(|at| at.elapsed() < PAUSE)
+        self.failed_at.is_some_and(|at| at.elapsed() < PAUSE)
     }
 
     pub(super) fn running(&self) -> usize {
@@ -158,8 +151,7 @@ impl Pool {
             state.dials.running -= 1;
 
             match &dialed {
-                Ok(Some(session)) => state.sessions.push(Arc::clone(session)),
-                Ok(None) => state.dials.met_old_gateway_at = Some(Instant::now()),
+                Ok(session) => state.sessions.push(Arc::clone(session)),
                 Err(_) => state.dials.failed_at = Some(Instant::now()),
             }
 
@@ -170,7 +162,6 @@ impl Pool {
         result
     }
 
-    /// `None` if the gateway supports no sessions.
     async fn dial(
         self: &Arc<Self>,
         OwnedTarget {
@@ -179,7 +170,7 @@ impl Pool {
             expect,
         }: &OwnedTarget,
         permit: Option<OwnedSemaphorePermit>,
-    ) -> Result<Option<Arc<Session>>, DialError> {
+    ) -> Result<Arc<Session>, DialError> {
         let target = MtlsTarget {
             address: self.address,
             sni,
@@ -197,12 +188,12 @@ impl Pool {
         )
         .await?;
         if stream.get_ref().1.alpn_protocol() != Some(TUNNEL_ALPN.as_bytes()) {
-            return Ok(None);
+            let cause = format!("the other gateway supports no sessions; {UPGRADE_FIRST}");
+            return Err(DialError::Handshake(io::Error::other(cause)));
         }
 
         Session::start(self, (stream, server), identity, permit)
             .await
-            .map(Some)
             .map_err(DialError::Connect)
     }
 }

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::Poll;
 use std::time::Duration;
 
 use east_west_gateway_data_path::dial::{Credentials, DialError, MtlsTarget};
@@ -149,11 +148,11 @@ impl Pool {
         self.lock().sessions.clear();
     }
 
-    /// Waits for a session that takes a new connection. `None` if the gateway supports no sessions.
+    /// Waits for a session that takes a new connection.
     pub(super) async fn checkout(
         self: &Arc<Self>,
         target: MtlsTarget<'_>,
-    ) -> Result<Option<(Arc<Session>, Lease)>, DialError> {
+    ) -> Result<(Arc<Session>, Lease), DialError> {
         if self.is_crowded() {
             let _slow = timeout(
                 self.path.timing().connect_time(),
@@ -164,7 +163,7 @@ impl Pool {
 
         // The second handshake is for a certificate that was renewed during the first.
         for _ in 0..2 {
-            if let Poll::Ready(leased) = self.try_checkout(target) {
+            if let Some(leased) = self.try_checkout(target) {
                 return Ok(leased);
             }
 
@@ -179,10 +178,10 @@ impl Pool {
 
                 let result = dial.get();
                 match (self.try_checkout(target), result) {
-                    (Poll::Ready(leased), _) => return Ok(leased),
-                    (Poll::Pending, None) => changed.await,
-                    (Poll::Pending, Some(Ok(()))) => break,
-                    (Poll::Pending, Some(Err(error))) => {
+                    (Some(leased), _) => return Ok(leased),
+                    (None, None) => changed.await,
+                    (None, Some(Ok(()))) => break,
+                    (None, Some(Err(error))) => {
                         return Err(DialError::Shared(Arc::clone(error)));
                     }
                 }
@@ -221,13 +220,11 @@ impl Pool {
             && placement::is_crowded(&state.candidates().1)
     }
 
-    fn try_checkout(&self, target: MtlsTarget<'_>) -> Poll<Option<(Arc<Session>, Lease)>> {
+    fn try_checkout(&self, target: MtlsTarget<'_>) -> Option<(Arc<Session>, Lease)> {
         let mut state = self.lock();
-        match self.place(&mut state, target, None) {
-            Some(session) => Poll::Ready(Some((Arc::clone(&session), session.load.lease()))),
-            None if state.dials.lacks_sessions() => Poll::Ready(None),
-            None => Poll::Pending,
-        }
+        let session = self.place(&mut state, target, None)?;
+        let lease = session.load.lease();
+        Some((session, lease))
     }
 
     fn place(

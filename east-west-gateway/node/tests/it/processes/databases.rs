@@ -205,7 +205,8 @@ fn application_sees_the_address_that_its_annotation_selects() {
         for (annotation, of_db, of_outsider) in [
             ("original", "10.0.0.2", "10.0.0.9"),
             ("fixed", "169.254.15.6", "169.254.15.6"),
-            ("pod", "10.0.0.1", "10.0.0.1"),
+            // A pod from release 0.5 can have this value. It gets the default.
+            ("pod", "10.0.0.2", "10.0.0.9"),
         ] {
             let annotations = &mut mesh.cluster.network.annotations;
             annotations.insert(CLIENT_ADDRESS.to_owned(), annotation.to_owned());

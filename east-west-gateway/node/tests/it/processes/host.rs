@@ -66,17 +66,7 @@ impl Host {
         ));
         host.shell(&format!("ip route add default via {NODE}"));
         for port in PORTS {
-            let socket = host.network.enter(TcpSocket::new_v4).unwrap();
-            socket.bind(parse(&format!("{address}:{port}"))).unwrap();
-
-            let listener = socket.listen(128).unwrap();
-            let accepted = Arc::clone(&host.accepted);
-            tokio::spawn(async move {
-                while let Ok((stream, _)) = listener.accept().await {
-                    accepted.fetch_add(1, Ordering::SeqCst);
-                    tokio::spawn(echo(stream));
-                }
-            });
+            host.listen(&format!("{address}:{port}"));
         }
         host
     }
@@ -92,6 +82,21 @@ impl Host {
             .enter(|| Command::new("sleep").arg("infinity").spawn())
             .unwrap();
         self.enter_control_group();
+    }
+
+    /// Starts a server that echoes.
+    pub fn listen(&self, address: &str) {
+        let socket = self.network.enter(TcpSocket::new_v4).unwrap();
+        socket.bind(parse(address)).unwrap();
+
+        let listener = socket.listen(128).unwrap();
+        let accepted = Arc::clone(&self.accepted);
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                accepted.fetch_add(1, Ordering::SeqCst);
+                tokio::spawn(echo(stream));
+            }
+        });
     }
 
     fn enter_control_group(&self) {

@@ -4,18 +4,21 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use agent_data_plane::sidecars::OutboundTrafficPolicy;
 use agent_policy::Semantics;
-use agent_testkit::resources::resource;
+use agent_testkit::resources::{pod, resource};
 use federation_model::revocation::Revoked;
 use federation_model::testing::parse;
 use federation_testkit::ca::trust_domain;
 use federation_testkit::{DEADLINE, eventually, within_deadline};
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::UdpSocket;
 
 use super::host::{Host, LAST_WORD, RESET, is_open, wait_until_closed};
 use super::{
-    WEB, WEB_SERVICE, isolated, isolated_as_root, kill, policy, policy_for_account, service, strict,
+    Mesh, WEB, WEB_SERVICE, isolated, isolated_as_root, kill, policy, policy_for_account, service,
+    strict,
 };
 
 const OUTSIDER: &str = "10.0.0.9:8080";
@@ -34,15 +37,17 @@ fn strict_pod_accepts_only_mtls() {
 }
 
 #[test]
-fn node_proxy_sends_no_keepalive_probes_to_the_application() {
+fn node_proxy_delays_its_keepalive_probes_to_the_application() {
     isolated(async |mesh| {
         let _connection = mesh.db.wait_until_it_reaches(WEB).await;
-        // The kernel's timers of the open connections to `WEB`: 00 is none, and 02 is keepalive.
-        let script =
-            r#"awk '$3 == "0100000A:1F90" && $4 == "01" { print substr($6, 1, 2) }' /proc/net/tcp"#;
-        eventually(DEADLINE, async || mesh.web.shell(script).trim() == "00")
-            .await
-            .unwrap();
+        // The kernel's timer of the open connection to the port of `WEB`. Its kind 02 is keepalive,
+        // and 0x50000 hundredths of a second are 55 minutes.
+        let script = r#"awk '$3 ~ /:1F90$/ && $4 == "01" { print $6 }' /proc/net/tcp"#;
+        eventually(DEADLINE, async || {
+            mesh.web.shell(script).starts_with("02:0005")
+        })
+        .await
+        .unwrap();
     });
 }
 
@@ -115,6 +120,166 @@ fn policy_decides_by_the_service_account_of_the_client() {
             accepted, 1,
             "the denied connection has reached the application"
         );
+    });
+}
+
+#[test]
+fn policy_closes_the_connections_that_were_never_redirected() {
+    const EXCLUDED: &str = "isthmus.dev/exclude-inbound-ports";
+
+    isolated(async |mut mesh| {
+        let annotations = &mut mesh.cluster.network.annotations;
+        annotations.insert(EXCLUDED.to_owned(), "22,8080".to_owned());
+        mesh.apply([]);
+        let rules = || mesh.web.shell("nft list table inet isthmus-ambient");
+        eventually(DEADLINE, async || rules().contains("22, 8080"))
+            .await
+            .unwrap();
+
+        let mut denied = mesh.outsider.connect(WEB).await.unwrap();
+        let mut allowed = mesh.outsider.connect("10.0.0.1:22").await.unwrap();
+        let mut outgoing = mesh.web.connect(OUTSIDER).await.unwrap();
+
+        mesh.cluster.network.annotations.remove(EXCLUDED);
+        mesh.apply([policy(
+            "ALLOW",
+            json!({"to": [{"operation": {"ports": ["22"]}}]}),
+        )]);
+        wait_until_closed(&mut denied).await;
+        assert!(is_open(&mut allowed).await && is_open(&mut outgoing).await);
+    });
+}
+
+fn bind(host: &Host, address: &str) -> UdpSocket {
+    let socket = host.network.enter(|| std::net::UdpSocket::bind(address));
+    let socket = socket.unwrap();
+    socket.set_nonblocking(true).unwrap();
+    UdpSocket::from_std(socket).unwrap()
+}
+
+#[test]
+fn node_proxy_filters_the_datagrams_of_a_pod_with_a_sidecar() {
+    isolated(async |mut mesh| {
+        let server = bind(&mesh.outsider, "10.0.0.9:8125");
+        let denied = bind(&mesh.web, "10.0.0.1:4000");
+        let allowed = bind(&mesh.db, "10.0.0.2:4000");
+
+        let labels = json!({"isthmus.dev/sidecar": "true"});
+        let mut with_sidecar = pod("outsider", "outsider", "10.0.0.9", labels);
+        with_sidecar["spec"]["nodeName"] = "a".into();
+        mesh.apply([with_sidecar]);
+
+        let from_db = json!({"from": [{"source": {"ipBlocks": ["10.0.0.2"]}}]});
+        mesh.apply([policy("ALLOW", from_db)]);
+        let is_filtered =
+            |mesh: &Mesh| mesh.outsider.shell("nft list tables").contains("datagrams");
+        eventually(DEADLINE, async || is_filtered(&mesh))
+            .await
+            .unwrap();
+
+        let mut received = [0];
+        denied.send_to(b"1", "10.0.0.9:8125").await.unwrap();
+        allowed.send_to(b"2", "10.0.0.9:8125").await.unwrap();
+        within_deadline(server.recv(&mut received)).await.unwrap();
+        assert_eq!(&received, b"2");
+
+        mesh.cluster.resources.pop();
+        mesh.apply([]);
+        eventually(DEADLINE, async || !is_filtered(&mesh))
+            .await
+            .unwrap();
+        denied.send_to(b"3", "10.0.0.9:8125").await.unwrap();
+        within_deadline(server.recv(&mut received)).await.unwrap();
+        assert_eq!(&received, b"3");
+    });
+}
+
+#[test]
+fn policy_applies_to_datagrams() {
+    isolated(async |mut mesh| {
+        let denied = bind(&mesh.web, "10.0.0.1:8125");
+        let allowed = bind(&mesh.web, "10.0.0.1:53");
+        let client = bind(&mesh.outsider, "10.0.0.9:4000");
+
+        let to_dns = json!({"to": [{"operation": {"ports": ["53"]}}]});
+        mesh.apply([policy("ALLOW", to_dns)]);
+        mesh.outsider.wait_until_refused(WEB).await;
+        let rules = || mesh.web.shell("nft list table inet isthmus-ambient");
+        eventually(DEADLINE, async || rules().contains("chain datagrams"))
+            .await
+            .unwrap();
+
+        // Both take the same path, so the first datagram would arrive before the second.
+        client.send_to(b"1", "10.0.0.1:8125").await.unwrap();
+        client.send_to(b"2", "10.0.0.1:53").await.unwrap();
+        within_deadline(allowed.recv(&mut [0])).await.unwrap();
+
+        // The pod gets the replies to its own datagrams.
+        let mut received = [0];
+        let other = bind(&mesh.outsider, "10.0.0.9:4001");
+        denied.send_to(b"3", "10.0.0.9:4001").await.unwrap();
+        within_deadline(other.recv(&mut received)).await.unwrap();
+        other.send_to(b"4", "10.0.0.1:8125").await.unwrap();
+        within_deadline(denied.recv(&mut received)).await.unwrap();
+        assert_eq!(&received, b"4");
+    });
+}
+
+#[test]
+fn denied_pod_stays_out_without_a_proxy() {
+    isolated(async |mut mesh| {
+        mesh.apply([policy_for_account("DENY", "outsider")]);
+        mesh.outsider.wait_until_it_reaches(WEB).await;
+
+        mesh.apply([pod("outsider", "outsider", "10.0.0.9", json!({}))]);
+        mesh.outsider.wait_until_refused(WEB).await;
+        assert!(mesh.db.reaches(WEB).await);
+    });
+}
+
+#[test]
+fn node_proxy_sends_no_plaintext_if_a_rule_requires_tls() {
+    isolated(async |mut mesh| {
+        let address = "10.96.0.2:80";
+        mesh.apply(service(
+            "outsider",
+            "10.96.0.2",
+            ("tcp", 80),
+            &[parse(OUTSIDER)],
+        ));
+        mesh.db.wait_until_it_reaches(address).await;
+
+        for (mode, is_reached) in [
+            ("SIMPLE", false),
+            ("DISABLE", true),
+            ("ISTIO_MUTUAL", false),
+        ] {
+            let spec = json!({"host": "outsider", "trafficPolicy": {"tls": {"mode": mode}}});
+            mesh.apply([resource("DestinationRule", "outsider", spec)]);
+
+            let follows_rule = async || mesh.db.reaches(address).await == is_reached;
+            eventually(DEADLINE, follows_rule).await.expect(mode);
+        }
+    });
+}
+
+#[test]
+fn node_proxy_reaches_only_the_cluster_with_registry_only() {
+    const EXTERNAL: &str = "10.0.1.9:8080";
+
+    isolated(async |mut mesh| {
+        mesh.outsider.shell("ip address add 10.0.1.9/32 dev eth0");
+        mesh.db.shell("ip route add 10.0.1.9 dev eth0");
+        mesh.outsider.listen(EXTERNAL);
+        mesh.db.wait_until_it_reaches(EXTERNAL).await;
+
+        mesh.cluster.outbound = OutboundTrafficPolicy::RegistryOnly;
+        // The setting changes only with a restart of the agent, so a changed pod must trigger the
+        // update here.
+        mesh.cluster.network.waits_for_rules = true;
+        mesh.apply([]);
+        mesh.db.wait_until_refused(EXTERNAL).await;
+        assert!(mesh.db.reaches(WEB_SERVICE).await && mesh.db.reaches(OUTSIDER).await);
     });
 }
 

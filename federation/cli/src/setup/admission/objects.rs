@@ -10,7 +10,6 @@ use crate::failure::{Failure, Kind};
 use crate::json::merged;
 use crate::kubernetes::{Object, Workload, decode_all, decode_object};
 use crate::setup::facts::Facts;
-use crate::values::Values;
 
 /// The API server rejects a dry run in a namespace that does not exist. This one has the cluster's
 /// defaults, as a new one would.
@@ -187,14 +186,10 @@ fn pod(workload: &Workload, manifest: &Value) -> Result<Value, Failure> {
 }
 
 /// A derived Service and its EndpointSlice, with the fields that policies look at.
-pub(super) fn import(namespace: &str, values: &Values, facts: &Facts) -> [Value; 2] {
+pub(super) fn import(namespace: &str, facts: &Facts) -> [Value; 2] {
     const NAME: &str = "isthmus-dry-run-clusterset";
 
-    let mut spec = json!({"type": "ClusterIP", "ipFamilyPolicy": "PreferDualStack", "ports": [{"name": "http", "port": 80}]});
-    if values.imports.addresses == "vip" {
-        let balancer = json!({"type": "LoadBalancer", "loadBalancerClass": "isthmus.dev/vip", "allocateLoadBalancerNodePorts": false});
-        spec = merged([&spec, &balancer]);
-    }
+    let spec = json!({"type": "ClusterIP", "ipFamilyPolicy": "PreferDualStack", "ports": [{"name": "http", "port": 80}]});
 
     // The slices point to gateway pods, and OpenShift restricts the addresses of the pod network.
     let in_range = || facts.pod_ranges.first()?.hosts().nth(1);

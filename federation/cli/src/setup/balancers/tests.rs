@@ -41,9 +41,9 @@ fn decide(
 #[test]
 fn unknown_platform_gets_a_load_balancer_only_if_it_is_private_or_chosen() {
     let with = |service: Value, more: Value| merged([&service, &more]);
-    let of_import = with(
-        balanced("a", "247.240.0.1"),
-        json!({"spec": {"loadBalancerClass": "isthmus.dev/vip"}}),
+    let of_other_class = with(
+        balanced("a", "10.0.0.9"),
+        json!({"spec": {"loadBalancerClass": "example.com/other"}}),
     );
     let annotated = with(
         balanced("a", "10.0.0.9"),
@@ -53,7 +53,7 @@ fn unknown_platform_gets_a_load_balancer_only_if_it_is_private_or_chosen() {
     for (objects, chosen, expected) in [
         (vec![node("rke2://n1")], None, (false, "NodePort")),
         (
-            vec![node("kind://docker/a/b"), of_import],
+            vec![node("kind://docker/a/b"), of_other_class],
             None,
             (false, "NodePort"),
         ),

@@ -114,38 +114,6 @@ pub(super) fn may_be_starting(service: &Service, facts: &Facts) -> bool {
         && !service.balancer_addresses().iter().any(is_node)
 }
 
-/// Why the cluster `name` must keep its inbound address, if these `given` values remove it.
-pub(crate) fn needs_inbound(
-    name: &ClusterId,
-    given: &Values,
-    view: &FederationView,
-) -> Option<Failure> {
-    if given.has_inbound() {
-        return None;
-    }
-    let cause = outdated(name, view)?;
-    Some(problem(
-        format!("other clusters could not reach {name} without an inbound address: {cause}"),
-        "run isthmus upgrade first, for all clusters and without this change",
-    ))
-}
-
-/// Why no cluster could reach the cluster `name` through a reverse session, if releases before 0.3
-/// are the cause.
-pub(super) fn outdated(name: &ClusterId, view: &FederationView) -> Option<&'static str> {
-    let is_outdated = |cluster: &Cluster| cluster.connectivity.is_none();
-    let others = || view.clusters.values().filter(|other| other.id != *name);
-    let is_outdated = match others().next() {
-        Some(_) => others().all(is_outdated),
-        None => view.clusters.get(name).is_some_and(is_outdated),
-    };
-    if !is_outdated {
-        return None;
-    }
-
-    Some("a federation server or all other clusters run a release without reverse sessions")
-}
-
 /// Warnings about the relays in the `values` of the cluster `name`. They can still join or opt in
 /// later.
 pub(crate) fn unusable_relays(
@@ -160,10 +128,6 @@ pub(crate) fn unusable_relays(
             None => (
                 "is not in the clusterset",
                 format!("check the name with isthmus clusters, or add it: {opt_in}"),
-            ),
-            Some(known) if known.connectivity.is_none() => (
-                "or a federation server runs a release without relays",
-                format!("isthmus upgrade, and then: {opt_in}"),
             ),
             Some(known) if known.has_no_inbound() => (
                 "has no inbound address",

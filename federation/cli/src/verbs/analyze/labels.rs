@@ -54,7 +54,7 @@ impl Target {
         let status = AgentStatus::decode(&page).labels().ok_or_else(|| {
             Failure::new(
                 Kind::Refused,
-                "the agent of the cluster is starting, or has an earlier release",
+                "the agent of the cluster is starting, or has release 0.5",
             )
             .hint("try again, or upgrade the cluster: isthmus upgrade")
         })?;

@@ -1,8 +1,6 @@
 //! `clusters remove`: removes a cluster, unless clients would lose their last target.
 
-use std::io::{IsTerminal, stdin};
-
-use federation_api::federation::{RemoveClusterRequest, StatusResponse};
+use federation_api::federation::RemoveClusterRequest;
 use federation_model::{ClusterId, DrainScope};
 use serde::Serialize;
 
@@ -12,7 +10,7 @@ use crate::client::Client;
 use crate::confirmation::Confirmation;
 use crate::failure::Failure;
 use crate::home::Home;
-use crate::output::{Report, note};
+use crate::output::Report;
 use crate::verbs::drain::refuse_stranded;
 
 /// A removed cluster.
@@ -69,9 +67,9 @@ pub(crate) async fn remove(client: &Client, cluster: &ClusterId) -> Result<Remov
     })
 }
 
-/// Fails or warns if the cluster is connected, and the last target of a client.
+/// Fails if the cluster is connected, and the last target of a client.
 async fn protect_clients(client: &Client, cluster: &ClusterId) -> Result<(), Failure> {
-    let status = client.call(client.admin.status()).await?;
+    let status = client.status().await?;
 
     // The lease of an agent that has just stopped lasts for some more seconds.
     if status.unconnected_clusters.contains(&cluster.to_string()) {
@@ -82,16 +80,7 @@ async fn protect_clients(client: &Client, cluster: &ClusterId) -> Result<(), Fai
         drains: client.drains().await?,
         ..client.catalog(None).await?
     };
-    let Err(refusal) = check_last_targets(&catalog, cluster) else {
-        return Ok(());
-    };
-
-    if is_script_from_before_0_4(&status, stdin().is_terminal()) {
-        note(format!("warning: {}", refusal.cause()));
-        return Ok(());
-    }
-
-    Err(refusal)
+    check_last_targets(&catalog, cluster)
 }
 
 fn check_last_targets(catalog: &CatalogView, cluster: &ClusterId) -> Result<(), Failure> {
@@ -106,11 +95,6 @@ fn check_last_targets(catalog: &CatalogView, cluster: &ClusterId) -> Result<(), 
     refuse_stranded(&stranded, &format!("the removal of {cluster}"))
 }
 
-/// Releases before 0.4 removed any cluster without `--force`, and their scripts keep working.
-fn is_script_from_before_0_4(status: &StatusResponse, has_terminal: bool) -> bool {
-    status.keeps_earlier_defaults && !has_terminal
-}
-
 impl Report for Removed {
     fn to_text(&self) -> String {
         let Self { cluster, .. } = self;
@@ -118,23 +102,5 @@ impl Report for Removed {
             "cluster {cluster} removed; each cluster that applies this rejects its certificates and closes its connections\n\
              To add it again, create a join token: isthmus token create --cluster {cluster}\n"
         )
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_scripts_of_an_earlier_clusterset_need_no_force() {
-        let earlier = StatusResponse {
-            keeps_earlier_defaults: true,
-            ..StatusResponse::default()
-        };
-        let new = StatusResponse::default();
-
-        assert!(is_script_from_before_0_4(&earlier, false));
-        assert!(!is_script_from_before_0_4(&earlier, true));
-        assert!(!is_script_from_before_0_4(&new, false));
     }
 }

@@ -192,7 +192,7 @@ fn why_found(table: &DnsTable, name: &Name) -> String {
 
     let kind = match &service.kind {
         DnsKind::Vip(_) => {
-            "the service has a VIP, which routes to all clusters that export it (in its own range if the cluster has a `vip_view`). With imports.addresses=clusterIP, pods get the ClusterIP of the ServiceImport instead"
+            "the service has a VIP, which routes to all clusters that export it (in its own range if the cluster has a `vip_view`). Pods get the ClusterIP of the ServiceImport instead"
         }
         DnsKind::Headless(_) => "the service is headless, so clients get its ready endpoints",
     };

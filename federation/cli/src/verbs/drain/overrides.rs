@@ -118,11 +118,7 @@ fn plan(survivors: &Survivors, request: &Request) -> Result<TrafficOverride, Fai
             .hint("list existing objects: isthmus clusters, isthmus services"));
     }
 
-    let is_last_resort = survivors
-        .operator_state()
-        .is_some_and(|state| state.has_new_defaults);
-    let is_fence = request.is_fence.unwrap_or(!is_last_resort);
-
+    let is_fence = request.is_fence;
     if request.traffic == Traffic::NONE && !request.force {
         let alive = survivors.alive();
         let mut stranded = catalog.stranded_by(cluster, scope);

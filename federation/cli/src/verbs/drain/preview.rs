@@ -33,12 +33,7 @@ impl Preview {
     /// # Errors
     /// When the servers would reject the request itself, whatever it does to the clients.
     pub fn new(catalog: &CatalogView, request: &Request) -> Result<Self, Failure> {
-        let Request {
-            cluster,
-            scope,
-            options,
-            ..
-        } = request;
+        let Request { cluster, scope, .. } = request;
 
         if request.over_seconds > MAX_OVER_MILLIS / 1_000 {
             let cause = format!("a drain takes at most {} seconds", MAX_OVER_MILLIS / 1_000);
@@ -48,24 +43,8 @@ impl Preview {
         let scenario = Event::Drained(cluster.clone(), scope.clone()).into();
 
         // The servers reject an unknown cluster, service or zone with this exit code.
-        let simulation =
-            simulate::report(catalog, &scenario, None).map_err(|it| it.with_kind(Kind::Refused))?;
-
-        let needs_agent = matches!(scope, DrainScope::Zone(_)) || options.close_after_ms.is_some();
-        if needs_agent
-            && catalog
-                .view
-                .clusters
-                .get(cluster)
-                .is_some_and(|it| it.connectivity.is_none())
-        {
-            let cause = format!(
-                "the agent of {cluster} has an earlier release, which lacks --zone and --close-after"
-            );
-            return Err(
-                Failure::new(Kind::Refused, cause).hint("upgrade the cluster: isthmus upgrade")
-            );
-        }
+        let simulation = simulate::report_with(catalog, &scenario, None, request.is_fence)
+            .map_err(|it| it.with_kind(Kind::Refused))?;
 
         Ok(Self {
             accepted: request.force || simulation.stranded.is_empty(),

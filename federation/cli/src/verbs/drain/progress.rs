@@ -69,9 +69,7 @@ impl<'a> Progress<'a> {
 
     /// Whether [`Self::advance`] uses [`CatalogView::drains`].
     pub fn needs_connections(&self, catalog: &CatalogView) -> bool {
-        let is_reported = |cluster: &Cluster| {
-            cluster.connectivity.is_some() && self.request.traffic_in(cluster) == Traffic::NONE
-        };
+        let is_drained = |cluster: &Cluster| self.request.traffic_in(cluster) == Traffic::NONE;
 
         self.until == Wait::Settled
             && self.request.gateway.is_none()
@@ -80,7 +78,7 @@ impl<'a> Progress<'a> {
                 .view
                 .clusters
                 .get(&self.request.cluster)
-                .is_some_and(is_reported)
+                .is_some_and(is_drained)
     }
 
     /// A cluster that has not registered yet gets no traffic, so there is nothing to wait for.
@@ -144,7 +142,7 @@ impl<'a> Progress<'a> {
             .map(|after| started_at.plus(after));
         let has_expired = expires_at.is_some_and(|at| at <= catalog.now);
         let traffic = request.traffic_in(cluster);
-        let mut drains = catalog.drains.iter().flatten();
+        let mut drains = catalog.drains.iter();
         let listed = drains.find(|it| it.cluster == request.cluster && it.scope == request.scope);
 
         let status = DrainStatus {
@@ -166,7 +164,7 @@ impl<'a> Progress<'a> {
 
         if traffic == request.traffic {
             let moved_at = *self.moved_at.get_or_insert(elapsed);
-            let expects_report = catalog.drains.is_some() && cluster.lease.is_held();
+            let expects_report = self.needs_connections(catalog) && cluster.lease.is_held();
             return self.settle(status, expects_report, moved_at, elapsed);
         }
 
@@ -189,8 +187,7 @@ impl<'a> Progress<'a> {
         Ok(Step::Waiting(Some(status.summary())))
     }
 
-    /// Fails if the entry ends the request. Unlike `Drains`, the audit log also covers gateways and
-    /// servers of releases before 0.3.
+    /// Fails if the entry ends the request. Unlike `Drains`, the audit log also covers gateways.
     fn read(&mut self, entry: &AuditEntry) -> Result<(), Failure> {
         self.audit_position = entry.number;
         let subject = self.request.subject();

@@ -2,7 +2,8 @@
 
 use std::net::SocketAddr;
 
-use federation_model::{Cluster, ClusterId, DrainOptions, DrainScope, FederationView, Traffic};
+use federation_api::federation as wire;
+use federation_model::{Cluster, ClusterId, DrainOptions, DrainScope, Traffic};
 
 /// A drain or undrain.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,8 +20,8 @@ pub struct Request {
     pub over_seconds: u64,
     /// What happens later.
     pub options: DrainOptions,
-    /// Whether it gets no traffic even as the last resort; `None`: the default of the clusterset.
-    pub is_fence: Option<bool>,
+    /// Whether it gets no traffic even as the last resort.
+    pub is_fence: bool,
     /// Whether to drain although a client loses its last target.
     pub force: bool,
 }
@@ -36,39 +37,31 @@ impl Request {
             traffic,
             over_seconds,
             options,
-            is_fence: None,
+            is_fence: false,
             force: false,
         }
     }
 
-    /// Whether it needs the call `StartDrain`, which servers of releases before 0.3 lack.
-    pub fn needs_start_drain(&self) -> bool {
-        self.scope != DrainScope::Cluster || !self.options.is_default() || self.is_fence.is_some()
-    }
-
-    /// Names the clusters whose agents ignore the drain of a service.
-    pub fn warning(&self, view: &FederationView) -> Option<String> {
-        let (DrainScope::Service(service), Traffic::NONE) = (&self.scope, self.traffic) else {
-            return None;
+    /// The message for a cluster, a service or a zone.
+    pub fn to_start_drain(&self) -> wire::StartDrainRequest {
+        // A server of release 0.5 can default to fences. Servers reject an undrain with options.
+        let fence = if self.traffic == Traffic::ALL {
+            None
+        } else {
+            Some(self.is_fence)
         };
-        let export = view.exports.get(service)?.get(&self.cluster)?;
-        let ignores =
-            |client: &&Cluster| client.connectivity.is_none() && export.visible_to(&client.id);
-        let names: Vec<&str> = view
-            .clusters
-            .values()
-            .filter(ignores)
-            .map(|it| it.id.as_str())
-            .collect();
-        if names.is_empty() {
-            return None;
-        }
 
-        Some(format!(
-            "warning: clients in {} keep calling {}: their agents have an earlier release, which ignores the drain of a service",
-            names.join(", "),
-            self.subject()
-        ))
+        wire::StartDrainRequest {
+            cluster: self.cluster.to_string(),
+            scope: self.scope.to_string(),
+            percent: self.traffic.get().into(),
+            over_seconds: self.over_seconds,
+            force: self.force,
+            options: Some(wire::DrainOptions {
+                fence,
+                ..(&self.options).into()
+            }),
+        }
     }
 
     /// The target, as the audit log names it.

@@ -219,6 +219,7 @@ fn step_for(cause: Cause, service: &ServiceId, from: &ClusterId) -> String {
             "if {from} should have access, change the policy in the exporting cluster; a principal of {from} begins with its trust domain, \
              and cluster.local means only the local cluster: kubectl -n {namespace} get authorizationpolicies -o yaml"
         ),
+        Cause::GatewayFull => "add gateways with the chart value gateway.replicas, or raise the limit that isthmus_gateway_refused_total names".to_owned(),
         Cause::NotExported => format!("export it again with {from} in its scope; isthmus incidents shows the change"),
         Cause::RequestsFail => format!("read the logs of the pods, and compare their port with the targetPort: {describe}"),
         Cause::NoReadyEndpoints | Cause::FewReadyEndpoints => format!("check the readiness of the pods: {describe}"),
@@ -229,7 +230,6 @@ fn step_for(cause: Cause, service: &ServiceId, from: &ClusterId) -> String {
             "check the routes and firewalls between the two clusters; isthmus latency shows all links".to_owned()
         }
         Cause::NoRelay | Cause::NoInternalPort => "check the chart value connectivity of both clusters".to_owned(),
-        Cause::CallerOutdated => format!("upgrade {from}: isthmus upgrade"),
         Cause::Drained => "list the drains: isthmus drains".to_owned(),
         Cause::ActiveNotExported => format!("export it from the active cluster with {from} in its scope, or run isthmus promote"),
         Cause::NotAllowed | Cause::RelayNotAllowed => format!("check allowedRegions and excludedClusters in {from}: kubectl get failoverpolicies -A"),

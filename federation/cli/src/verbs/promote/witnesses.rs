@@ -72,16 +72,6 @@ impl Witnesses {
             .any(|registered| registered.is_fenced(service))
     }
 
-    /// Whether a server says that the clusterset began after release 0.4.
-    pub(super) async fn guards_promotions(&self) -> bool {
-        let Some(client) = &self.client else {
-            return false;
-        };
-
-        let status = client.call(client.admin.status()).await;
-        status.is_ok_and(|status| status.guards_promotions)
-    }
-
     /// The clusterset's time.
     pub(super) fn now(&self) -> UnixMillis {
         self.agents

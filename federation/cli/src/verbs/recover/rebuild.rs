@@ -33,7 +33,7 @@ pub(super) fn catalog(
                 survivors.names(),
                 ca.trust_domain
             ),
-            "check that this is the CA of their clusterset; if the servers had release 0.3, follow docs/runbooks/backup.md",
+            "check that this is the CA of their clusterset, or restore a backup: docs/runbooks/backup.md",
         ));
     };
     copies.retain(|copy| copy.lineage.founded == founded);

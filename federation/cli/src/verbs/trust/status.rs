@@ -101,7 +101,7 @@ pub async fn fetch(client: &Client) -> Result<TrustStatus, Failure> {
 
     status.federated = federate::list(client).await?;
 
-    let server = client.call(client.admin.status()).await?;
+    let server = client.status().await?;
     status.certificates = certificates::rows(client, &server);
     status.intermediates = server.intermediates.iter().map(Into::into).collect();
     status.revoked = server.revoked;

@@ -3,10 +3,11 @@
 //! rules itself.
 //!
 //! Reading order: this file (what is read) → [`settings`] → [`cluster_state`] (decoding and
-//! translation) → [`rules`] (the resources) → [`running`] and [`losses`].
+//! translation) → [`rules`] (the resources) → [`running`], [`losses`] and [`mesh_losses`].
 
 mod cluster_state;
 mod losses;
+mod mesh_losses;
 mod rules;
 mod running;
 mod settings;
@@ -106,7 +107,7 @@ pub(super) async fn find(
     let state = ClusterState::new(id, settings.mesh, &objects, secrets?, view)?;
 
     let mut effects = Effects::default();
-    for problem in rules::problems(&state, &status) {
+    for problem in rules::problems(&state) {
         effects.affected_resources.push(AffectedResource {
             context: cluster.context.clone(),
             new: !rules::is_reported(&problem, &state, &status),

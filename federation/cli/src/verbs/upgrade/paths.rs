@@ -7,8 +7,7 @@ use crate::arguments::ConnectionArgs;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::setup::checks::warn;
-use crate::setup::inbound::{needs_inbound, unusable_relays};
-use crate::setup::report_all;
+use crate::setup::inbound::unusable_relays;
 use crate::values::Values;
 
 /// Other upgrades do not read the catalog, because they can be the repair of servers that are down.
@@ -23,14 +22,12 @@ pub(super) async fn check(
 
     let given = &Values::decode(given)?;
     let view = Client::connect(connection).await?.catalog(None).await?.view;
-    let mut problems = Vec::new();
     for change in agents {
         let Ok(name) = Values::decode(&change.values)?.cluster.parse() else {
             continue;
         };
         unusable_relays(&name, given, &view).iter().for_each(warn);
-        problems.extend(needs_inbound(&name, given, &view));
     }
 
-    report_all(problems)
+    Ok(())
 }

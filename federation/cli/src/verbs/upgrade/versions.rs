@@ -1,7 +1,8 @@
 //! Which releases this binary can upgrade. Pure.
 
+use federation_model::release::{UPGRADE_FIRST, is_too_old, parse_version};
+
 use crate::failure::Failure;
-use crate::setup::helm::parse_version;
 use crate::setup::problem;
 use crate::values::Values;
 use crate::verbs::version::VERSION;
@@ -15,6 +16,10 @@ pub(super) fn obstacle(
 ) -> Option<Failure> {
     if version == VERSION {
         return None;
+    }
+    if is_too_old(version) {
+        let cause = format!("{context} runs release {version}");
+        return Some(problem(cause, UPGRADE_FIRST));
     }
     if parse_version(version) > parse_version(VERSION) {
         return Some(problem(
@@ -44,7 +49,7 @@ mod tests {
     use crate::json::typed;
 
     #[test]
-    fn upgrade_neither_downgrades_nor_keeps_an_old_image() {
+    fn upgrade_neither_downgrades_nor_skips_a_release_nor_keeps_an_old_image() {
         let cause = |version: &str, stored: Value, given: Value| {
             let stored = typed(&json!({"image": stored}));
             obstacle("east", version, &stored, &typed(&json!({"image": given})))
@@ -53,14 +58,19 @@ mod tests {
         };
 
         assert!(cause("99.0.0", json!({}), json!({})).contains("runs release 99.0.0"));
-        assert!(cause("0.1.0", json!({"tag": "old"}), json!({})).contains("image.tag"));
+        assert!(cause("0.4.0", json!({}), json!({})).contains("runs release 0.4.0"));
+        assert!(cause("0.5.0-rc.1", json!({"tag": "old"}), json!({})).contains("image.tag"));
         assert!(
-            cause("0.1.0", json!({"digest": "old"}), json!({"tag": "new"}))
-                .contains("image.digest")
+            cause(
+                "0.5.0-rc.1",
+                json!({"digest": "old"}),
+                json!({"tag": "new"})
+            )
+            .contains("image.digest")
         );
 
         assert_eq!(
-            cause("0.1.0", json!({"tag": "old"}), json!({"tag": ""})),
+            cause("0.5.0-rc.1", json!({"tag": "old"}), json!({"tag": ""})),
             ""
         );
         assert_eq!(cause(VERSION, json!({"tag": "own"}), json!({})), "");

@@ -28,7 +28,7 @@ impl Tracker {
             }
             Some(Response::Committed(committed)) => {
                 if self.offers.is_none() && is_hello(committed.subject.as_ref()) {
-                    self.hello_accepted(&committed.features);
+                    self.hello_accepted();
                 }
 
                 let generation = Generation(committed.generation);
@@ -75,7 +75,8 @@ impl Tracker {
     }
 
     /// Queues the offered items that the servers do not have. Items that changed after the offer
-    /// are queued already.
+    /// are queued already. The bundle goes first, so that clients of an export can verify its
+    /// cluster.
     fn offer_answered(&mut self, compared: wire::Compared) {
         let Some(offer) = self.offers.as_mut().and_then(Offers::take_answered) else {
             return;

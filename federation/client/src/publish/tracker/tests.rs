@@ -63,16 +63,18 @@ impl Fixture {
             .map(|request| request.message.unwrap())
     }
 
-    /// Sends everything to a server without support for offers. Answers the hello only.
+    /// Sends everything to a server that has nothing. Answers only the hello and the offers, and
+    /// returns the requests without the offers.
     fn send_all(&mut self) -> Vec<Request> {
         let mut sent = Vec::new();
         while let Some(request) = self.next() {
-            if matches!(request, Request::Hello(_)) {
-                self.tracker
-                    .handle_response(committed(&request, 1))
-                    .unwrap();
+            if matches!(request, Request::Hello(_) | Request::Offer(_)) {
+                let response = FakeServers::default().handle(&request);
+                self.tracker.handle_response(response).unwrap();
             }
-            sent.push(request);
+            if !matches!(request, Request::Offer(_)) {
+                sent.push(request);
+            }
         }
 
         sent
@@ -168,7 +170,7 @@ fn stream_starts_with_all_items_and_continues_with_changes() {
     fixture
         .tracker
         .update(publication(&[("a", "1"), ("b", "2"), ("c", "1")]));
-    assert_eq!(summary(&fixture.send_all()), ["put b 2", "put c 1"]);
+    assert_eq!(summary(&fixture.send_all()), ["patch 2", "put c 1"]);
 
     fixture
         .tracker
@@ -184,13 +186,7 @@ fn stream_starts_with_all_items_and_continues_with_changes() {
 #[test]
 fn changes_are_patches_unless_the_server_lacks_their_base() {
     let mut fixture = Fixture::new(&[("a", "1")]);
-    let mut accepted = committed(&fixture.next().unwrap(), 1);
-    if let Some(Response::Committed(committed)) = &mut accepted.message {
-        committed.features = vec![wire::Feature::Patch.into()];
-    }
-
-    fixture.tracker.handle_response(accepted).unwrap();
-    assert_eq!(summary(&fixture.send_all()), ["bundle", "put a 1", "sync"]);
+    fixture.send_all();
 
     fixture.tracker.update(publication(&[("a", "2")]));
     let sent = fixture.send_all();
@@ -205,9 +201,7 @@ fn changes_are_patches_unless_the_server_lacks_their_base() {
 }
 
 #[test]
-fn headless_change_names_one_address_if_the_server_supports_it() {
-    use wire::Feature::{AddressPatch, Patch};
-
+fn headless_change_names_one_address() {
     let with_readiness = |ready| {
         let mut export = export("a", "1");
         export.endpoints = (1..=9)
@@ -222,31 +216,22 @@ fn headless_change_names_one_address_if_the_server_supports_it() {
         publication
     };
 
-    for (features, sent_endpoints) in [(vec![Patch], 9), (vec![Patch, AddressPatch], 1)] {
-        let mut fixture = Fixture::new(&[]);
-        let mut accepted = committed(&fixture.next().unwrap(), 1);
-        if let Some(Response::Committed(committed)) = &mut accepted.message {
-            committed.features = features.into_iter().map(Into::into).collect();
-        }
-        fixture.tracker.handle_response(accepted).unwrap();
-        fixture.tracker.update(with_readiness(true));
-        fixture.send_all();
+    let mut fixture = Fixture::new(&[]);
+    fixture.send_all();
+    fixture.tracker.update(with_readiness(true));
+    fixture.send_all();
 
-        fixture.tracker.update(with_readiness(false));
-        let Some(Request::Patch(patch)) = fixture.next() else {
-            panic!("expected a patch")
-        };
-        assert_eq!(patch.export.unwrap().endpoints.len(), sent_endpoints);
-    }
+    fixture.tracker.update(with_readiness(false));
+    let Some(Request::Patch(patch)) = fixture.next() else {
+        panic!("expected a patch")
+    };
+    assert_eq!(patch.export.unwrap().endpoints.len(), 1);
 }
 
 #[test]
 fn offers_avoid_sending_unchanged_exports() {
     let mut fixture = Fixture::new(&[("a", "1"), ("b", "1"), ("c", "1")]);
-    let mut servers = FakeServers {
-        supports_offers: true,
-        ..FakeServers::default()
-    };
+    let mut servers = FakeServers::default();
     servers
         .exports
         .insert("a".to_owned(), (9_000, "1".to_owned()));
@@ -304,10 +289,7 @@ fn offers_contain_at_most_256_exports() {
     let names: Vec<String> = (0..600).map(|n| format!("s{n}")).collect();
     let pairs: Vec<_> = names.iter().map(|name| (name.as_str(), "1")).collect();
     let mut fixture = Fixture::new(&pairs);
-    let mut servers = FakeServers {
-        supports_offers: true,
-        ..FakeServers::default()
-    };
+    let mut servers = FakeServers::default();
 
     let hello = fixture.next().unwrap();
     fixture
@@ -315,7 +297,7 @@ fn offers_contain_at_most_256_exports() {
         .handle_response(servers.handle(&hello))
         .unwrap();
 
-    let offers = fixture.send_all();
+    let offers = Vec::from_iter(std::iter::from_fn(|| fixture.next()));
     assert_eq!(summary(&offers), ["offer 256", "offer 256", "offer 88"]);
 
     for offer in &offers {

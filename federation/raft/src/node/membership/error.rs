@@ -117,7 +117,7 @@ pub enum MembershipError {
         /// How long the caller waited.
         waited: Duration,
     },
-    /// The leader runs an early build of release 0.1 without membership changes.
+    /// No server returns it. It remains because the recorded format of release 0.5 has it.
     #[error(
         "server {0} leads and is too old to change members; upgrade it, or stop it so that another one leads"
     )]

@@ -4,7 +4,7 @@ mod added;
 mod values;
 mod variants;
 
-use federation_model::{Batch, SessionNumber, UnixMillis, testing};
+use federation_model::{Batch, Export, SessionNumber, UnixMillis, testing};
 use federation_testkit::fixtures;
 use federation_testkit::protobuf::strategies;
 use openraft::EntryPayload;
@@ -138,7 +138,7 @@ fn forwarded_requests_keep_their_encoding() {
 }
 
 #[test]
-fn server_info_has_defaults_for_new_fields() {
+fn server_info_keeps_its_encoding() {
     let info = ServerInfo {
         store: StoreId(5),
         pristine: false,
@@ -151,9 +151,7 @@ fn server_info_has_defaults_for_new_fields() {
         view: GroupView::default(),
     };
 
-    for recording in fixtures::load("raft-about.bin", || encode(&info).unwrap()) {
-        assert_eq!(decode::<ServerInfo>(&recording.bytes).unwrap(), info);
-    }
+    check("raft-about.bin", &info);
 }
 
 /// Optional fields are generated, so that each release records the fields that it has added.
@@ -163,6 +161,14 @@ fn generated_values_keep_their_encoding() {
     round_trip("raft-exports.bin", strategies::export());
     round_trip("raft-bundles.bin", strategies::bundle_in_rotation());
     round_trip("raft-failover-inputs.bin", strategies::failover_inputs());
+}
+
+/// Logs and snapshots of release 0.4 have these exports. Its other recordings equal those of 0.5.
+#[test]
+fn stored_exports_of_release_0_4_keep_their_encoding() {
+    let stored = include_bytes!("previous_release/exports-0.4.bin");
+    let exports: Vec<Export> = decode(stored).unwrap();
+    assert!(encode(&exports).unwrap() == stored);
 }
 
 fn round_trip<T>(name: &str, strategy: impl Strategy<Value = T>)

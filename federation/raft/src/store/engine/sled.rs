@@ -210,7 +210,7 @@ fn to_pair(found: sled::Result<(sled::IVec, sled::IVec)>) -> Result<Pair, Engine
     Ok((key.to_vec(), value.to_vec()))
 }
 
-/// sled closes its file in the background. A server of release 0.3 holds only this lock.
+/// sled closes its file in the background.
 fn wait_until_closed(path: &Path) -> Result<(), OpenError> {
     let file = File::options()
         .write(true)

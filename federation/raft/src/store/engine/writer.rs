@@ -64,7 +64,7 @@ impl Writer {
         self.stage(&mut changes)
             .inspect_err(|_| self.files.discard_unsynced())?;
         self.replace_database()?;
-        tracing::info!("converted the data directory; release 0.3 can no longer read it");
+        tracing::info!("converted the data directory to the current format");
         Ok(())
     }
 

@@ -40,10 +40,14 @@ const MISSING = { path: null, title: "Page not found" };
 
 /** Delay between the last keystroke and a search, in milliseconds. */
 const SEARCH_DELAY = 120;
+/** Time after which an event replaces a request without a response, in milliseconds. */
+const REQUEST_TIMEOUT = 15_000;
 
 const main = document.getElementById("page");
 let shown = { path: null, event: null, refreshOn: null };
 let request = new AbortController();
+/** When the request in progress counts as lost, in the time of `performance.now`. 0 without one. */
+let requestDeadline = 0;
 let lastEvent = { revision: 0, news: 0, audit: 0 };
 /** The catalog change and the health that the cluster bar was rendered for. */
 let clustersVersion = null;
@@ -71,6 +75,7 @@ async function show() {
   const { target, rest, params } = currentPage();
   const event = lastEvent;
   showNavigation(target);
+  requestDeadline = target === MISSING ? 0 : performance.now() + REQUEST_TIMEOUT;
   if (target === MISSING) {
     render(target, [h("h1", null, target.title), emptyState("This address does not exist. Choose a page above, or search with f.")]);
     shown = { path: location.pathname, event, refreshOn: null };
@@ -90,6 +95,8 @@ async function show() {
     // Retried with the next event.
     shown = { path: location.pathname, event, refreshOn: "revision" };
   }
+  requestDeadline = 0;
+  refreshPage();
 }
 
 function render(target, view, command, path, names = []) {
@@ -136,6 +143,13 @@ function handleEvent(event) {
   // While there are problems, each evaluation can blame other clusters.
   const version = `${event.news} ${event.health?.problems > 0 && event.health.at}`;
   if (version !== clustersVersion) refreshClusters(version);
+  refreshPage();
+}
+
+/** Waits for a request in progress. Canceling it would show nothing while the server responds slower than events arrive. */
+function refreshPage() {
+  if (performance.now() < requestDeadline || document.hidden) return;
+  const event = lastEvent;
   const healthChanged = shown.event?.health?.text !== event.health?.text || shown.event?.health?.problems !== event.health?.problems;
   if (shown.refreshOn && (healthChanged || shown.event[shown.refreshOn] !== event[shown.refreshOn])) show();
 }
@@ -171,7 +185,9 @@ document.addEventListener("input", (event) => {
   const form = event.target.closest("form[data-search]");
   if (!form) return;
   clearTimeout(searchTimer);
-  searchTimer = setTimeout(() => navigate(page(form.dataset.search, Object.fromEntries(new FormData(form))), true), SEARCH_DELAY);
+  // A refresh during the delay resets each field that has lost the focus.
+  const url = page(form.dataset.search, Object.fromEntries(new FormData(form)));
+  searchTimer = setTimeout(() => navigate(url, true), SEARCH_DELAY);
 });
 document.addEventListener("submit", async (event) => {
   if (event.target.method === "dialog" || event.target.id === "find") return;

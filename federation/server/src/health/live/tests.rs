@@ -52,7 +52,7 @@ async fn agent_is_disconnected_when_no_server_has_its_connection() {
     assert_eq!(
         since(false),
         None,
-        "a server of an earlier release may have the connection"
+        "a server that has shared nothing may have the connection"
     );
 }
 

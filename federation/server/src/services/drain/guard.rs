@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use federation_model::capacity::Demand;
 use federation_model::failover::Stranded;
 use federation_model::failover::scenario::check_scope;
-use federation_model::{DrainScope, Rejection, State, Traffic, UnixMillis};
+use federation_model::{Rejection, State, Traffic, UnixMillis};
 
 use super::request::{DrainRequest, Problem};
 use crate::health::LiveMeasurements;
@@ -24,7 +24,7 @@ pub(super) fn check(
         return Ok(());
     }
 
-    let Some(drained) = state.cluster(cluster) else {
+    if state.cluster(cluster).is_none() {
         // A cluster that is about to join has no clients yet.
         if state.may_be_drained(cluster) {
             return Ok(());
@@ -34,7 +34,7 @@ pub(super) fn check(
             cluster: cluster.clone(),
         };
         return Err((rejection.reason(), rejection.to_string()));
-    };
+    }
 
     let affected = state
         .exports()
@@ -49,15 +49,6 @@ pub(super) fn check(
 
     check_scope(&routing.view, cluster, scope)
         .map_err(|error| ("unknown_scope", error.to_string()))?;
-
-    if drained.connectivity.is_none()
-        && let Some(task) = task_of_agent(request)
-    {
-        let message = format!(
-            "the agent of {cluster} has an earlier release, which cannot {task}; upgrade it, and retry"
-        );
-        return Err(("agent_not_upgraded", message));
-    }
 
     if !request.is_guarded() {
         return Ok(());
@@ -84,13 +75,4 @@ pub(super) fn check(
         scope.describe(cluster)
     );
     Err(("last_place", message))
-}
-
-/// What the agent of the drained cluster must do for this drain.
-fn task_of_agent(request: &DrainRequest) -> Option<&'static str> {
-    match request.scope {
-        DrainScope::Zone(_) => Some("drain a zone"),
-        _ if request.options.close_after_ms.is_some() => Some("close the remaining connections"),
-        _ => None,
-    }
 }

@@ -67,11 +67,6 @@ impl DrainRequest {
         Ok(request)
     }
 
-    /// Whether servers before `GEO_FAILOVER_COMMAND_SET` can store it.
-    pub(super) fn is_plain(&self) -> bool {
-        self.scope == DrainScope::Cluster && self.options.is_default()
-    }
-
     /// Whether it must not leave a client without a target.
     pub(super) fn is_guarded(&self) -> bool {
         self.to == Traffic::NONE && !self.force

@@ -49,7 +49,7 @@ pub(super) enum Action {
     Hello {
         item: Item,
         registration: Registration,
-        /// Absent from agents of release 0.3.
+        /// Where the view of the agent is, if it has one.
         position: Option<HistoryPosition>,
     },
     /// Commit a command, or in its place a patch with the same effect.
@@ -157,50 +157,6 @@ impl Action {
             return false;
         };
         export.endpoint_list.take().is_some()
-    }
-
-    /// Removes the capacity of an export.
-    pub(super) fn drop_capacity(&mut self) {
-        if let Self::Command {
-            command: Command::PutExport { export, .. },
-            ..
-        } = self
-        {
-            export.capacity = None;
-        }
-    }
-
-    /// Removes the target ports of a headless export, for servers that cannot store them.
-    pub(super) fn drop_target_ports(&mut self) {
-        if let Self::Command {
-            command: Command::PutExport { export, .. },
-            ..
-        } = self
-        {
-            for endpoint in &mut export.endpoints {
-                endpoint.target_ports.clear();
-            }
-        }
-    }
-
-    /// Refuses an export with an active cluster. Without that field, it would fail over by itself.
-    pub(super) fn refuse_manual_failover(self) -> Self {
-        match self {
-            Self::Command {
-                item,
-                command: Command::PutExport { export, .. },
-                ..
-            } if export.active.is_some() => {
-                let message = "manual failover needs this release on all servers".to_owned();
-                let refusal = Refusal {
-                    reason: "not_upgraded",
-                    message,
-                    exceeded: None,
-                };
-                Self::Refused { item, refusal }
-            }
-            other => other,
-        }
     }
 
     fn of<E: std::error::Error + 'static>(item: Item, command: Result<Command, E>) -> Self {

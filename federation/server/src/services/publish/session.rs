@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use federation_model::command::{OWNERS_COMMAND_SET, Registration};
+use federation_model::command::Registration;
 use federation_model::{Command, Rejection, State};
 use tonic::{Code, Status};
 
@@ -46,9 +46,8 @@ impl Publish {
     pub(super) async fn open_session(
         &mut self,
         item: Item,
-        mut registration: Registration,
+        registration: Registration,
     ) -> Result<(), Status> {
-        registration.restrict_to(self.command_set);
         let context = &self.context;
         let cluster = &self.cluster;
         let opened = self.session.as_ref().map(|session| session.number);
@@ -66,10 +65,7 @@ impl Publish {
             // proposal is fenced.
             context.check_not_revoked(&self.caller)?;
             context.check_instance(cluster, &instance)?;
-
-            if self.command_set >= OWNERS_COMMAND_SET {
-                context.adopt_if_unowned(cluster, self.caller.owner).await?;
-            }
+            context.adopt_if_unowned(cluster, self.caller.owner).await?;
 
             if let Err((reason, message)) = context.check_trust_domain(&registration) {
                 let refusal = Refusal {
@@ -87,9 +83,7 @@ impl Publish {
                 registration_seq: self.hello_count,
                 registration: registration.clone(),
             };
-            context.metrics.commands.inc();
-            let committed = context.node.propose(vec![command]).await;
-            let committed = committed.map_err(|error| context.refuse_uncommitted(&error))?;
+            let committed = context.propose(vec![command]).await?;
             let outcome = committed.outcomes.into_iter().next().unwrap_or(Ok(()));
 
             // Another stream was faster, or this server has not applied the present session yet.

@@ -40,8 +40,7 @@ impl Publish {
         let mut outcome = Ok(());
 
         for commands in removals.chunks(MAX_REMOVALS) {
-            let committed = self.context.node.propose(commands.to_vec()).await;
-            let committed = committed.map_err(|error| self.context.refuse_uncommitted(&error))?;
+            let committed = self.context.propose(commands.to_vec()).await?;
             self.committed = committed.revision;
             commands
                 .iter()

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use federation_model::{Command, Export, ExportPatch, Generation, PatchSupport, ServiceId};
+use federation_model::{Command, Export, ExportPatch, Generation, ServiceId};
 
 /// The versions that one publish stream has proposed, or found in the catalog.
 #[derive(Debug, Default)]
@@ -31,7 +31,7 @@ impl Versions {
 
     /// Records a command that will be proposed. Returns a patch with the same effect, if there is
     /// one.
-    pub(super) fn record(&mut self, command: &Command, support: PatchSupport) -> Option<Command> {
+    pub(super) fn record(&mut self, command: &Command) -> Option<Command> {
         match command {
             Command::PutExport {
                 instance,
@@ -47,7 +47,7 @@ impl Versions {
                     return None;
                 }
 
-                let patch = ExportPatch::between(&last, export, support)?;
+                let patch = ExportPatch::between(&last, export)?;
                 let instance = instance.clone();
                 let session = *session;
 
@@ -98,14 +98,8 @@ mod tests {
             session: SessionNumber(1),
             export: new.clone().into(),
         };
-        let record = |support| Versions::new([Arc::new(old.clone())]).record(&put, support);
-        assert!(
-            record(PatchSupport::Lists).is_none(),
-            "a server of release 0.3 would lose the other addresses"
-        );
-
-        let Some(Command::PatchExport { patch, .. }) = record(PatchSupport::ListsAndAddresses)
-        else {
+        let recorded = Versions::new([Arc::new(old.clone())]).record(&put);
+        let Some(Command::PatchExport { patch, .. }) = recorded else {
             panic!("expected a patch")
         };
         assert_eq!(patch.export.endpoints.len(), 1);

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use federation_model::state::{Change, ChangeLog, Position};
-use federation_model::{ClusterId, Incarnation, Item, ItemKey, PatchSupport, Revision, State};
+use federation_model::{ClusterId, Incarnation, Item, ItemKey, Revision, State};
 
 use super::patches::ExportChange;
 use super::snapshots::{SharedSnapshots, SnapshotReader};
@@ -34,7 +34,6 @@ pub(super) enum Event {
 pub(super) struct Feed {
     cluster: ClusterId,
     stage: Stage,
-    patch_support: PatchSupport,
     /// The watcher has each entry at least as of this revision. The position does not tell: an
     /// entry that changes again moves behind it.
     complete: Revision,
@@ -65,11 +64,7 @@ pub(super) enum Next {
 
 impl Feed {
     /// A watcher that has received everything up to `resume_after`, or nothing.
-    pub(super) fn new(
-        cluster: ClusterId,
-        resume_after: Option<Revision>,
-        patch_support: PatchSupport,
-    ) -> Self {
+    pub(super) fn new(cluster: ClusterId, resume_after: Option<Revision>) -> Self {
         let stage = resume_after.map_or(Stage::New, |revision| {
             Stage::Changes(Position::end_of(revision))
         });
@@ -78,7 +73,6 @@ impl Feed {
         Self {
             cluster,
             stage,
-            patch_support,
             complete,
             progress_due: false,
             processed: 0,
@@ -196,7 +190,6 @@ impl Feed {
         Some(ExportChange {
             export: Arc::clone(export),
             endpoints: change.endpoints_after(self.complete)?.collect(),
-            support: self.patch_support,
         })
     }
 

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use federation_api::federation as wire;
 use federation_model::endpoint_list::EndpointKey;
-use federation_model::{Export, ExportPatch, PatchSupport};
+use federation_model::{Export, ExportPatch};
 use prost::Message as _;
 
 /// The cache is cleared at this number of patches, or at this size of their encodings.
@@ -18,13 +18,12 @@ pub(super) struct ExportChange {
     pub(super) export: Arc<Export>,
     /// The endpoints in which the watcher's version can differ.
     pub(super) endpoints: Vec<EndpointKey>,
-    pub(super) support: PatchSupport,
 }
 
 impl ExportChange {
     /// `None` if the watcher needs the whole export.
     pub(super) fn to_patch(&self) -> Option<ExportPatch> {
-        ExportPatch::of(&self.export, self.endpoints.iter().copied(), self.support)
+        ExportPatch::of(&self.export, self.endpoints.iter().copied())
     }
 }
 
@@ -42,7 +41,6 @@ struct Key {
     /// The address identifies the version of the export.
     export: usize,
     endpoints: Vec<EndpointKey>,
-    support: PatchSupport,
 }
 
 #[derive(Debug)]
@@ -58,7 +56,6 @@ impl PatchEncoder {
         let key = Key {
             export: Arc::as_ptr(&change.export).addr(),
             endpoints: change.endpoints.clone(),
-            support: change.support,
         };
         if let Some(cached) = self.lock().patches.get(&key) {
             return Some(cached.message.clone());
@@ -100,7 +97,6 @@ mod tests {
         ExportChange {
             export: Arc::new(export),
             endpoints: vec![EndpointKey::Listed(EndpointId(endpoint))],
-            support: PatchSupport::Lists,
         }
     }
 
@@ -115,15 +111,9 @@ mod tests {
 
         let lagging = ExportChange {
             endpoints: removal(2).endpoints,
-            ..change.clone()
-        };
-        assert_eq!(encoder.encode(&lagging).unwrap().removed, [2]);
-
-        let earlier_release = ExportChange {
-            support: PatchSupport::None,
             ..change
         };
-        assert_eq!(encoder.encode(&earlier_release), None);
+        assert_eq!(encoder.encode(&lagging).unwrap().removed, [2]);
     }
 
     #[test]

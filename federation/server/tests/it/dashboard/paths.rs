@@ -17,11 +17,11 @@ use crate::harness::Federation;
 use federation_testkit::browser::Browser;
 
 /// Registers the clusters, which also renews their leases. `east` reaches `west` only through
-/// `south`. `old` has an earlier release, and `shop` has no inbound address.
+/// `south`. `shop` and `depot` have no inbound address, and `depot` has no relay.
 async fn report(federation: &Federation) -> anyhow::Result<()> {
     let clusters = [
+        (testing::behind_nat("depot", &[]), "eu"),
         (testing::with_relays("east", &[]), "eu"),
-        (testing::cluster("old"), "eu"),
         (testing::behind_nat("shop", &["gone", "south"]), "us"),
         (testing::relay("south"), "sa"),
         (testing::with_relays("west", &["south"]), "us"),
@@ -107,11 +107,9 @@ async fn status_reports_missing_paths_cut_links_and_unusable_relays() -> anyhow:
                 .map(move |failure| format!("{} {}", failure.code, problems.cluster))
         });
 
-        calls.chain(failures).eq([
-            "caller_outdated old",
-            "direct_link_cut east",
-            "relay_unusable shop",
-        ])
+        calls
+            .chain(failures)
+            .eq(["direct_link_cut east", "relay_unusable shop"])
     })
     .await?;
 

@@ -16,6 +16,17 @@ const UNREADABLE: &str = "{
     texts.filter(([, a]) => a.height < 9 || texts.some(([, b]) => overlap(a, b))).map(([text]) => text).join()
 }";
 
+/// The pages show the last minute, so each step needs new reports.
+async fn report_traffic(federation: &Federation) -> anyhow::Result<()> {
+    for n in 0..SAMPLE.clusters {
+        federation
+            .agent(0, &SAMPLE.cluster(n))
+            .measure(SAMPLE.report(n))
+            .await?;
+    }
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn graph_of_200_services_is_readable_and_has_filters() -> anyhow::Result<()> {
     let Some(mut browser) = Browser::start().await? else {
@@ -47,12 +58,7 @@ async fn graph_of_200_services_is_readable_and_has_filters() -> anyhow::Result<(
         ("", &["Full mTLS", "Sent/min"]),
     ];
     for (path, texts) in pages {
-        for n in 0..SAMPLE.clusters {
-            federation
-                .agent(0, &SAMPLE.cluster(n))
-                .measure(SAMPLE.report(n))
-                .await?;
-        }
+        report_traffic(&federation).await?;
 
         for width in [360, 1280] {
             browser.set_screen(width, 800, "light").await?;
@@ -69,6 +75,7 @@ async fn graph_of_200_services_is_readable_and_has_filters() -> anyhow::Result<(
         assert_eq!(browser.evaluate(UNREADABLE).await?, "", "{path}");
     }
 
+    report_traffic(&federation).await?;
     browser.open(&url("graph"), &["15 edges"]).await?;
     browser.evaluate("document.querySelector('[data-key=\"ns/shop\"]').dispatchEvent(new MouseEvent('click', { bubbles: true, cancelable: true }))").await?;
     browser
@@ -76,6 +83,7 @@ async fn graph_of_200_services_is_readable_and_has_filters() -> anyhow::Result<(
         .await?;
     assert_eq!(browser.evaluate(UNREADABLE).await?, "");
     let select = "{ const it = document.querySelector('[name=show]'); it.value = 'failing'; it.dispatchEvent(new Event('input', { bubbles: true })) }";
+    report_traffic(&federation).await?;
     browser.evaluate(select).await?;
     browser
         .wait_for_texts(&["1 edge", "--namespace shop"])

@@ -32,7 +32,7 @@ pub(super) fn config(federation: &Federation, server: usize, cluster: &str) -> A
         clusterset: federation.clusterset.clone(),
         store: None,
         view: FederationView::default(),
-        version: "test".to_owned(),
+        version: federation_kit::build_info::VERSION.to_owned(),
         failover_inputs: watch::channel(Arc::default()).1,
         timing: Timing::default(),
     }

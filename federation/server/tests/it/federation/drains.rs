@@ -2,7 +2,6 @@
 
 use federation_api::federation as wire;
 use federation_health::measurements::Measurements;
-use federation_model::command::Registration;
 use federation_model::export::Locality;
 use federation_model::testing::{export, parse};
 use federation_model::{Export, FailoverInputs, Link, Recovery, State, UnixMillis};
@@ -13,7 +12,7 @@ use super::agents::{Agent, registration, requests};
 use super::reason;
 use crate::harness::{Federation, LONG};
 
-pub(super) fn request(cluster: &str, scope: &str, percent: u32) -> wire::StartDrainRequest {
+fn request(cluster: &str, scope: &str, percent: u32) -> wire::StartDrainRequest {
     let cluster = cluster.to_owned();
     let scope = scope.to_owned();
     wire::StartDrainRequest {
@@ -25,7 +24,7 @@ pub(super) fn request(cluster: &str, scope: &str, percent: u32) -> wire::StartDr
 }
 
 /// Returns when all servers have applied an accepted drain.
-pub(super) async fn start(
+async fn start(
     federation: &Federation,
     server: usize,
     request: wire::StartDrainRequest,
@@ -44,7 +43,7 @@ pub(super) async fn start(
 }
 
 /// East and west export `demo/a` in zone a.
-pub(super) async fn two_exporters(federation: &Federation) -> [Agent; 2] {
+async fn two_exporters(federation: &Federation) -> [Agent; 2] {
     let start = async |server, cluster| {
         let localities = vec![Locality {
             zone: Some(parse("a")),
@@ -63,7 +62,7 @@ pub(super) async fn two_exporters(federation: &Federation) -> [Agent; 2] {
 }
 
 /// The link of east to west is down.
-pub(super) fn west_is_unreachable() -> Measurements {
+fn west_is_unreachable() -> Measurements {
     let link = Link {
         recovery: Recovery::Down {
             since: UnixMillis(1),
@@ -206,15 +205,10 @@ async fn drain_needs_an_existing_scope_and_an_agent_that_can_apply_it() {
         total: 1,
     }];
 
-    let earlier = Registration {
-        connectivity: None,
-        ..registration("east")
-    };
-
     let _east = Agent::start(
         &federation,
         0,
-        earlier,
+        registration("east"),
         &[Export {
             localities,
             ..export("east", "demo/a")
@@ -234,15 +228,6 @@ async fn drain_needs_an_existing_scope_and_an_agent_that_can_apply_it() {
         (request("east", "*", 101), "bad_percent"),
         (request("east", "demo/b", 0), "unknown_scope"),
         (request("east", "zone=b", 50), "unknown_scope"),
-        (request("east", "zone=a", 50), "agent_not_upgraded"),
-        (
-            wire::StartDrainRequest {
-                options,
-                force: true,
-                ..request("east", "*", 0)
-            },
-            "agent_not_upgraded",
-        ),
         (
             wire::StartDrainRequest {
                 options,

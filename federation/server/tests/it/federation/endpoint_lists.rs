@@ -5,7 +5,7 @@ use std::ops::Range;
 use federation_api::federation as wire;
 use federation_api::federation::publish_request::Message as Request;
 use federation_model::{
-    EndpointId, Export, ExportKind, ExportPatch, FederationView, Generation, PatchSupport, testing,
+    EndpointId, Export, ExportKind, ExportPatch, FederationView, Generation, testing,
 };
 use federation_server::limits::Limits;
 use prost::Message;
@@ -27,7 +27,7 @@ fn listing(generation: u64, ids: Range<u64>) -> Export {
 }
 
 fn patch(old: &Export, new: &Export) -> Request {
-    let patch = ExportPatch::between(old, new, PatchSupport::ListsAndAddresses).unwrap();
+    let patch = ExportPatch::between(old, new).unwrap();
     Request::Patch(wire::ExportPatch {
         base_generation: old.generation.0,
         ..(&patch).into()

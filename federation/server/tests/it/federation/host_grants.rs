@@ -8,7 +8,7 @@ use super::agents::{Agent, registration};
 use super::reason;
 use crate::harness::Federation;
 
-pub(super) fn request(host: &str, cluster: &str, weight: u32) -> wire::GrantHostRequest {
+fn request(host: &str, cluster: &str, weight: u32) -> wire::GrantHostRequest {
     let grant = wire::HostGrant {
         priority: 1,
         weight: Some(weight),

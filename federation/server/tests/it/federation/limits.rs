@@ -146,6 +146,7 @@ async fn server_over_memory_limit_accepts_only_heartbeats() {
 
     let report = wire::ReportRequest {
         instance: crate::harness::instance('1'),
+        version: federation_kit::build_info::VERSION.to_owned(),
         ..Default::default()
     };
 

@@ -3,13 +3,12 @@
 use federation_api::federation as wire;
 use federation_api::federation::federation_client::FederationClient;
 use federation_api::federation::publish_request::Message as Request;
-use federation_model::command::OWNERS_COMMAND_SET;
 use federation_model::testing::parse;
 use federation_trust::csr::verify_csr;
 use federation_trust::owner::endorse_key;
 use federation_trust::{Identity, JoinTokenText, PrivateKey, SharedIdentity, infra};
+use tonic::Status;
 use tonic::transport::Channel;
-use tonic::{Code, Status};
 
 use super::reason;
 use crate::harness::{Federation, export, hello, identity_from, join_request, lifetime};
@@ -175,22 +174,17 @@ async fn cluster_that_never_registers_is_listed_and_can_be_removed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn agent_of_an_earlier_release_becomes_the_owner_after_the_upgrade() {
-    let federation = Federation::start_at(OWNERS_COMMAND_SET - 1, |config| config).await;
+async fn agent_becomes_the_owner_of_a_stored_cluster_without_one() {
+    let federation = Federation::start().await;
     let agent = identity_without_owner(&federation, "east");
     let intruder = identity_without_owner(&federation, "east");
-    let mut stream = register_east(&federation, &agent, '1').await.unwrap();
+    federation.store_unowned_cluster("east", '1').await;
     let renewed = renew(&federation, &agent).await.unwrap();
     assert_refused(
         join(&federation, &federation.token("east").await).await,
         "held_by_another",
     );
 
-    federation.raise_command_set(OWNERS_COMMAND_SET).await;
-    assert_eq!(
-        stream.next_response().await.unwrap_err().code(),
-        Code::Unavailable
-    );
     assert_refused(
         register_east(&federation, &intruder, '2').await,
         "held_by_another",

@@ -4,7 +4,6 @@ use federation_api::content_hash::ContentHash;
 use federation_api::federation as wire;
 use federation_api::federation::publish_request::Message as Request;
 use federation_api::federation::publish_response::Message as Response;
-use federation_model::command::OWNERS_COMMAND_SET;
 use federation_model::{Bundle, Export, FederationView, Revision};
 use federation_testkit::eventually;
 use tonic::Code;
@@ -218,10 +217,9 @@ async fn cluster_writes_only_what_it_owns() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn second_agent_is_refused_while_the_servers_store_no_owners() {
-    let federation = Federation::start_at(OWNERS_COMMAND_SET - 1, |config| config).await;
-    let mut first = Publisher::open(federation.agent(0, "east")).await.unwrap();
-    first.commit(Request::Hello(hello("east", '1'))).await;
+async fn second_agent_is_refused_while_a_stored_cluster_has_no_owner() {
+    let federation = Federation::start().await;
+    federation.store_unowned_cluster("east", '1').await;
 
     let mut second = Publisher::open(federation.agent(1, "east")).await.unwrap();
     let refusal = second
@@ -239,6 +237,7 @@ async fn second_agent_is_refused_while_the_servers_store_no_owners() {
     let (asks, requests) = tokio::sync::mpsc::channel(4);
     let report = |digit| wire::ReportRequest {
         instance: instance(digit),
+        version: federation_kit::build_info::VERSION.to_owned(),
         ..wire::ReportRequest::default()
     };
     asks.send(report('1')).await.unwrap();

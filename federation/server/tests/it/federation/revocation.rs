@@ -50,7 +50,10 @@ async fn revoked_agent_loses_a_stream_that_it_does_not_read() {
     let federation = Federation::start().await;
     let unread = federation
         .agent(0, "west")
-        .watch(wire::WatchRequest::default())
+        .watch(wire::WatchRequest {
+            position: Some(wire::HistoryPosition::default()),
+            ..Default::default()
+        })
         .await
         .unwrap();
 

@@ -1,5 +1,5 @@
 //! A cluster's DNS server answers names of exported services: A with the VIP, SRV with the port,
-//! and the pods of a headless service. Other names do not exist.
+//! and a VIP for each pod of a headless service. Other names do not exist.
 
 use std::net::IpAddr;
 
@@ -41,20 +41,14 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
     );
 
     let peers = lab.dig(EAST, &host("peers"), "A").await?;
-    let mut found = peers.addresses();
-    let mut pods: Vec<IpAddr> = lab
-        .topology()
-        .clusters
-        .iter()
-        .flat_map(|c| c.backends_of("peers"))
-        .map(|b| b.address.ip())
-        .collect();
-    found.sort();
-    pods.sort();
+    let found = peers.addresses();
+    let clusters = lab.topology().clusters.iter();
+    let pods = clusters.flat_map(|c| c.backends_of("peers")).count();
     ensure!(
-        found == pods,
-        "A {}: expected the pods {pods:?}, got {found:?}",
-        host("peers")
+        found.len() == pods && found.iter().all(is_vip),
+        "A {}: expected {pods} addresses in {}, got {found:?}",
+        host("peers"),
+        east.vip_view()
     );
 
     let unknown = lab.dig(EAST, &host("nosuch"), "A").await?;
@@ -66,10 +60,9 @@ pub(in crate::check) async fn run(context: &CheckContext) -> anyhow::Result<Stri
     );
     Ok(format!(
         "{echo} resolves to {} in {}.{} ms, with port {SERVICE_PORT} in its SRV record; the headless service peers \
-         resolves to its {} pods; an unknown name returns NXDOMAIN",
+         resolves to a VIP for each of its {pods} pods; an unknown name returns NXDOMAIN",
         a.brief(),
         a.micros / 1000,
-        a.micros % 1000 / 100,
-        pods.len()
+        a.micros % 1000 / 100
     ))
 }

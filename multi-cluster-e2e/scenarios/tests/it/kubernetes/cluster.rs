@@ -92,9 +92,9 @@ impl KubeCluster {
             .map(drop)
     }
 
-    /// Waits for a ServiceImport with a VIP and returns it.
+    /// Waits for a ServiceImport with an address and returns it.
     pub(crate) async fn wait_import(&self, name: &str) -> anyhow::Result<Value> {
-        let has_vip = |found: Option<&Value>| {
+        let has_address = |found: Option<&Value>| {
             found
                 .filter(|import| {
                     import["spec"]["ips"][0].is_string() && !import["status"]["clusters"].is_null()
@@ -103,7 +103,7 @@ impl KubeCluster {
         };
 
         self.objects
-            .wait_until(Kind::SERVICE_IMPORT, (DEMO, name), TIMEOUT, has_vip)
+            .wait_until(Kind::SERVICE_IMPORT, (DEMO, name), TIMEOUT, has_address)
             .await
     }
 
@@ -167,17 +167,16 @@ impl KubeCluster {
             .pop())
     }
 
-    /// Waits until the status of the derived Service of an import has `vip`, and returns the
-    /// Service.
+    /// Waits until the derived Service of an import has this ClusterIP, and returns the Service.
     pub(crate) async fn wait_derived_service(
         &self,
-        vip: &str,
+        address: &str,
         name: &str,
     ) -> anyhow::Result<Value> {
         let check = || async {
             let derived = self.derived_service(name).await?.unwrap_or_default();
-            let has_vip = derived["status"]["loadBalancer"]["ingress"][0]["ip"] == vip;
-            Ok(if has_vip {
+            let has_address = derived["spec"]["clusterIP"] == address;
+            Ok(if has_address {
                 Condition::Met(derived)
             } else {
                 Condition::NotMet(derived.to_string())
@@ -185,7 +184,7 @@ impl KubeCluster {
         };
 
         Ok(wait_until(
-            &format!("the derived Service of {name} to have {vip}"),
+            &format!("the derived Service of {name} to have {address}"),
             TIMEOUT,
             check,
         )
@@ -248,8 +247,12 @@ pub(crate) async fn prepare(objects: &Objects) -> anyhow::Result<()> {
 async fn grant(objects: &Objects, selects: impl Fn(&Rule) -> bool) -> anyhow::Result<()> {
     let rules = |scope: Scope| -> Vec<Value> {
         let selected = RULES.iter().filter(|rule| {
-            (rule.scope == scope || (rule.scope, scope) == (Scope::Replicas, Scope::OwnNamespace))
-                && selects(rule)
+            let role = match rule.scope {
+                Scope::Replicas => Scope::OwnNamespace,
+                Scope::ExportByLabel => Scope::Cluster,
+                other => other,
+            };
+            role == scope && selects(rule)
         });
 
         let to_json = |rule: &Rule| {

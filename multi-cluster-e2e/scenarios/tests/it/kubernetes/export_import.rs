@@ -18,16 +18,11 @@ async fn export_creates_imports_until_the_last_export_is_deleted() -> anyhow::Re
     assert_eq!(import["spec"]["type"], "ClusterSetIP");
     assert_eq!(import["spec"]["ports"][0]["port"], 80);
     assert_eq!(import["status"]["clusters"][0]["cluster"], "west");
-    let vip = import["spec"]["ips"][0]
+    let address = import["spec"]["ips"][0]
         .as_str()
         .unwrap_or_default()
         .to_owned();
-    assert!(vip.starts_with("247.240."), "{import}");
-    assert_eq!(
-        west.wait_import("echo").await?["spec"]["ips"][0],
-        vip.as_str(),
-        "the VIP differs between clusters"
-    );
+    west.wait_import("echo").await?;
     assert_eq!(
         west.wait_condition("echo", "Valid", "True").await?.0,
         "Valid"
@@ -41,13 +36,13 @@ async fn export_creates_imports_until_the_last_export_is_deleted() -> anyhow::Re
         "NoConflicts"
     );
 
-    // kube-proxy uses the VIP, and the address of the gateway as its endpoint.
-    let derived = east.wait_derived_service(&vip, "echo").await?;
+    // kube-proxy uses the ClusterIP, and the address of the gateway as its endpoint.
+    let derived = east.wait_derived_service(&address, "echo").await?;
     let name = derived["metadata"]["name"]
         .as_str()
         .unwrap_or_default()
         .to_owned();
-    assert_eq!(derived["spec"]["loadBalancerClass"], "isthmus.dev/vip");
+    assert_eq!(derived["spec"]["type"], "ClusterIP");
     assert_eq!(
         derived["metadata"]["ownerReferences"][0]["kind"],
         "ServiceImport"
@@ -71,7 +66,7 @@ async fn export_creates_imports_until_the_last_export_is_deleted() -> anyhow::Re
     // The derived Service remains for some minutes, so that a new export gets the same cluster IP.
     west.export("echo").await?;
     east.wait_import("echo").await?;
-    let again = east.wait_derived_service(&vip, "echo").await?;
+    let again = east.wait_derived_service(&address, "echo").await?;
     assert_eq!(again["metadata"]["uid"], derived["metadata"]["uid"]);
 
     federation.stop().await

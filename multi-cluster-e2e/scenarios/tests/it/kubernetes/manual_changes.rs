@@ -13,7 +13,7 @@ async fn manual_changes_of_imports_are_reverted() -> anyhow::Result<()> {
     west.create_service("echo").await?;
     west.export("echo").await?;
     let import = east.wait_import("echo").await?;
-    let vip = import["spec"]["ips"][0].clone();
+    let address = import["spec"]["ips"][0].clone();
 
     east.objects
         .apply(json!({
@@ -24,7 +24,7 @@ async fn manual_changes_of_imports_are_reverted() -> anyhow::Result<()> {
         .await?;
     let restored = |found: Option<&Value>| {
         found
-            .filter(|i| i["spec"]["ips"] == json!([vip]) && i["spec"]["ports"][0]["port"] == 80)
+            .filter(|i| i["spec"]["ips"] == json!([address]) && i["spec"]["ports"][0]["port"] == 80)
             .cloned()
     };
     let import = east
@@ -39,8 +39,13 @@ async fn manual_changes_of_imports_are_reverted() -> anyhow::Result<()> {
     east.objects
         .delete(Kind::SERVICE_IMPORT, DEMO, "echo")
         .await?;
+
+    // The garbage collector may delete the derived Service first, so the address can differ.
     let recreated = |found: Option<&Value>| {
-        restored(found).filter(|i| i["metadata"]["uid"] != import["metadata"]["uid"])
+        found
+            .filter(|i| i["metadata"]["uid"] != import["metadata"]["uid"])
+            .filter(|i| i["spec"]["ips"][0].is_string() && i["spec"]["ports"][0]["port"] == 80)
+            .cloned()
     };
     east.objects
         .wait_until(Kind::SERVICE_IMPORT, (DEMO, "echo"), TIMEOUT, recreated)

@@ -86,15 +86,15 @@ async fn export_completely(federation: &KubeFederation, name: &str) -> anyhow::R
         let written = |import: Option<&Value>| {
             let import =
                 import.filter(|import| import["status"]["endpointSliceObjects"] == "Present")?;
-            Some(import["spec"]["ips"][0].clone())
+            import["spec"]["ips"].get(0).cloned()
         };
 
-        let vip = cluster
+        let address = cluster
             .objects
             .wait_until(Kind::SERVICE_IMPORT, (DEMO, name), TIMEOUT, written)
             .await?;
         cluster
-            .wait_derived_service(vip.as_str().unwrap_or_default(), name)
+            .wait_derived_service(address.as_str().unwrap_or_default(), name)
             .await?;
 
         let idle = |status: &Value| {

@@ -193,17 +193,8 @@ async fn ca_rotation_continues_with_each_new_leader() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_replica_leads_beside_an_earlier_release_and_the_leader_outlasts_the_api_server()
--> anyhow::Result<()> {
+async fn leader_outlasts_the_api_server() -> anyhow::Result<()> {
     let federation = KubeFederation::without_agents(Crds::Installed).await?;
-    let metadata = json!({"namespace": SYSTEM, "name": "old", "labels": {"app.kubernetes.io/name": "isthmus-agent"}});
-    let spec = json!({"containers": [{"name": "agent", "image": "isthmus"}]});
-    federation.east().objects.apply(json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"namespace": SYSTEM, "name": "default"}})).await?;
-    federation
-        .east()
-        .objects
-        .apply(json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}))
-        .await?;
     let replicas = Replicas::start(federation).await?;
     let east = replicas.federation.east();
     replicas
@@ -215,8 +206,6 @@ async fn no_replica_leads_beside_an_earlier_release_and_the_leader_outlasts_the_
         .wait_all("the export", |status| status["exports"].get(0).map(drop))
         .await?;
     let leases = Kind::new("coordination.k8s.io", "v1", "Lease");
-    assert!(east.objects.list(leases, SYSTEM, "").await?.is_empty());
-    east.objects.delete(Kind::POD, SYSTEM, "old").await?;
     east.objects
         .wait_until(leases, (SYSTEM, "isthmus-agent"), TIMEOUT, |lease| {
             lease.map(drop)

@@ -2,7 +2,7 @@
 //! restart.
 
 use multi_cluster_e2e_kube::Kind;
-use serde_json::Value;
+use multi_cluster_e2e_lab::wait::{Condition, wait_until};
 
 use super::federation::{DEMO, KubeFederation, TIMEOUT};
 
@@ -14,7 +14,7 @@ async fn imports_survive_server_loss_and_agent_restart() -> anyhow::Result<()> {
     east.create_gateway_pod().await?;
     west.create_service("echo").await?;
     west.export("echo").await?;
-    let import = east.wait_import("echo").await?;
+    east.wait_import("echo").await?;
     federation.wait_saved(east, "view.lkg", "echo").await?;
 
     federation.kill_server().await?;
@@ -24,13 +24,22 @@ async fn imports_survive_server_loss_and_agent_restart() -> anyhow::Result<()> {
         .await?;
     east.wait_deleted(Kind::SERVICE_IMPORT, "echo").await?;
     federation.start_agent(east)?;
-    let restored = |found: Option<&Value>| {
-        found
-            .filter(|i| i["spec"]["ips"] == import["spec"]["ips"])
-            .map(|_| ())
+
+    // The garbage collector may have deleted the derived Service, whose successor has another address.
+    let is_restored = || async {
+        let import = east.objects.get(Kind::SERVICE_IMPORT, DEMO, "echo").await?;
+        let address = import.unwrap_or_default()["spec"]["ips"][0].clone();
+        let derived = east.derived_service("echo").await?.unwrap_or_default();
+        Ok(
+            if address.is_string() && address == derived["spec"]["clusterIP"] {
+                Condition::Met(())
+            } else {
+                Condition::NotMet(format!(
+                    "the import has {address}, and its Service is {derived}"
+                ))
+            },
+        )
     };
-    east.objects
-        .wait_until(Kind::SERVICE_IMPORT, (DEMO, "echo"), TIMEOUT, restored)
-        .await?;
+    wait_until("the import to be restored", TIMEOUT, is_restored).await?;
     federation.stop().await
 }

@@ -77,7 +77,11 @@ fn every_command_in_a_runbook_exists() -> anyhow::Result<()> {
 /// kind of problem adds a string.
 fn problem_codes() -> anyhow::Result<BTreeSet<String>> {
     let mut codes = BTreeSet::new();
-    for path in list("federation/health/src", "rs")? {
+    let causes = root("federation/health/src/calls/cause.rs");
+    for path in list("federation/health/src", "rs")?
+        .into_iter()
+        .chain([causes])
+    {
         let source = std::fs::read_to_string(path)?;
         for rest in source.split(" fn code(").skip(1) {
             let body = rest.split_once("\n    }\n").map_or(rest, |(body, _)| body);

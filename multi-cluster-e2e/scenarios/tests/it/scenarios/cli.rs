@@ -27,6 +27,8 @@ async fn commands_return_json_and_documented_exit_codes() -> anyhow::Result<()> 
         .into_iter()
         .flatten()
         .map(|s| &s["name"])
+        // The pods of the headless service have exports too.
+        .filter(|name| !name.as_str().is_some_and(|name| name.starts_with("pod-")))
         .collect();
     assert_eq!(names, ["echo", "peers", "whoami"]);
     let explained = json(&["explain", "whoami.demo", "--from", "east"]).await?;

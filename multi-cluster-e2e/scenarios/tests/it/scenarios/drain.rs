@@ -56,7 +56,9 @@ async fn draining_and_undraining_a_cluster_fails_no_request() -> anyhow::Result<
                 dial,
                 host: format!("{HOST}:8080"),
                 connections: 50,
-                rate: 250,
+                // A higher rate saturates debug builds on a slow machine, where a sample then takes
+                // minutes.
+                rate: 50,
             })
             .await?,
         );

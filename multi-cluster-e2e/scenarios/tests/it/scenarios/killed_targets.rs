@@ -1,11 +1,18 @@
 //! A gateway or a workload is killed under load: requests move to another cluster immediately, and
 //! only those in flight can fail.
 
+use std::io::ErrorKind;
+
 use multi_cluster_e2e_lab::binaries::Binaries;
+use multi_cluster_e2e_lab::plan::LabSpec;
 use multi_cluster_e2e_scenarios::failover::{
-    CLIENTS, Proxy, start_clients, start_two_exporters, unanswered, wait_all_answered_by,
+    CLIENTS, Proxy, SERVICE, start_clients, start_two_exporters, unanswered, wait_all_answered_by,
     wait_answered_by,
 };
+use multi_cluster_e2e_scenarios::{TIMEOUT, start_lab};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_avoid_killed_gateways_and_workloads() -> anyhow::Result<()> {
@@ -57,6 +64,28 @@ async fn requests_avoid_killed_gateways_and_workloads() -> anyhow::Result<()> {
 
         lab.start(target).await?;
         wait_answered_by(&lab, "west").await?;
+    }
+
+    lab.down().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn killed_gateway_does_not_look_like_the_end_of_the_data() -> anyhow::Result<()> {
+    let lab = start_lab(&["east", "west"], LabSpec::default()).await?;
+
+    for gateway in ["west-gateway", "east-gateway"] {
+        let service = Proxy::Gateway.client(&lab, "east", SERVICE).await?;
+        let mut client = TcpStream::connect(service.dial).await?;
+        client
+            .write_all(b"GET / HTTP/1.1\r\nhost: echo\r\n\r\n")
+            .await?;
+        timeout(TIMEOUT, client.read_u8()).await??;
+
+        lab.stop(gateway, true).await?;
+        let end = timeout(TIMEOUT, client.read_to_end(&mut Vec::new())).await?;
+        let end = end.map_err(|error| error.kind());
+        assert_eq!(end, Err(ErrorKind::ConnectionReset), "{gateway}");
+        lab.start(gateway).await?;
     }
 
     lab.down().await

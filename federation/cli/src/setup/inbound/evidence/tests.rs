@@ -163,40 +163,18 @@ fn only_the_load_balancer_of_a_controller_gets_more_time() {
 }
 
 #[test]
-fn reverse_sessions_need_current_servers_and_one_current_cluster() {
-    let old = testing::cluster;
-
-    let new = |name| testing::with_relays(name, &[]);
-    for (clusters, expected) in [
-        (vec![], false),
-        (vec![old("shop")], true),
-        (vec![old("east"), new("shop")], true),
-        (vec![old("east"), new("west")], false),
-    ] {
-        assert_eq!(
-            outdated(&parse("shop"), &view(clusters.clone())).is_some(),
-            expected,
-            "{clusters:?}"
-        );
-    }
-}
-
-#[test]
 fn relay_that_does_not_relay_gives_a_warning() {
     let view = view([
         testing::relay("east"),
         testing::with_relays("west", &[]),
-        testing::cluster("old"),
         testing::behind_nat("plant", &[]),
     ]);
 
-    let values =
-        json!({"connectivity": {"relays": ["east", "shop", "west", "old", "plant", "typo"]}});
+    let values = json!({"connectivity": {"relays": ["east", "shop", "west", "plant", "typo"]}});
     let warnings = unusable_relays(&parse("shop"), &typed(&values), &view);
 
     let expected = [
         "west has not opted in",
-        "without relays",
         "plant has no inbound",
         "typo is not in",
     ];

@@ -119,7 +119,7 @@ pub(crate) fn import(request: &Request) -> Verdict {
                 "the API server of {from} rejects the objects of an import: {}",
                 detail(&rejection.message)
             ),
-            "allow the Services and EndpointSlices of the agent in this quota or policy; with imports.addresses=clusterIP, they need no load balancer",
+            "allow the Services and EndpointSlices of the agent in this quota or policy",
             5,
         );
     }

@@ -307,7 +307,7 @@ pub(crate) fn socket_lb(cluster: &str, service: SocketAddr, connection: &Connect
         ),
         (None, None) => Verdict::inconclusive(
             format!("the probe in {cluster} does not report the destination of its socket"),
-            "if the cluster runs an earlier release: isthmus upgrade",
+            "check that pods can read /proc/net/tcp",
             0,
         ),
     }

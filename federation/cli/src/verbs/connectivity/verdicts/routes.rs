@@ -63,11 +63,6 @@ impl Route {
                         "allow the region of a relay, or name another one: {join} --relays CLUSTER"
                     ),
                 )
-            } else if caller.connectivity.is_none() {
-                (
-                    format!("{from} runs a release that connects only directly"),
-                    "isthmus upgrade".to_owned(),
-                )
             } else {
                 let is_usable = |relay: &&Cluster| relay.is_relay() && relay.id != *from;
                 let next = match clusters.values().find(is_usable) {

@@ -167,7 +167,7 @@ fn import_failure_names_the_network_or_the_policy() {
             }),
             Failed,
             5,
-            &["exceeded quota", "clusterIP"],
+            &["exceeded quota", "allow the Services"],
         ),
         (
             denied("AuthorizationPolicies do not allow it at the gateway"),
@@ -413,12 +413,11 @@ fn changed_destination_of_a_socket_is_a_socket_load_balancer() {
             0,
             &["refused"],
         ),
-        // The output of earlier releases.
         (
             verdict(json!({"micros": 1, "error": null})),
             Inconclusive,
             0,
-            &["isthmus upgrade"],
+            &["/proc/net/tcp"],
         ),
     ]);
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use agent_exports::LocalView;
 use agent_imports::{FailoverContext, PlanConfig, VipView, plan};
+use agent_inject::options::CLIENT_ADDRESS;
 use agent_objects::service_labels::LabelInventory;
 use agent_objects::source_state::{Problem, Reason, Severity, Subject};
 use agent_objects::{
@@ -12,6 +13,7 @@ use agent_objects::{
     RouteObject, SLICE_MANAGED_BY, ServiceExport, Verdict, fails_closed,
 };
 use agent_policy::{ByNamespace, Certificate};
+use agent_translate::Translation;
 use agent_translate::analysis::{self, Inventory};
 use agent_translate::cluster::{EndpointFilter, MeshObjects, MeshPod};
 use agent_translate::ingress::contents::{Contents, Reference, References};
@@ -50,6 +52,15 @@ struct RouteStatus {
 #[serde(default)]
 struct ParentStatus {
     conditions: Conditions,
+}
+
+fn removed_client_address(pod: &ObjectKey) -> Problem {
+    let message = format!(
+        "the annotation {CLIENT_ADDRESS}=pod is invalid; set it to fixed or original, or the pod's \
+         replacement is rejected"
+    );
+    let subject = format!("Pod {pod}");
+    Problem::of_object(Severity::Error, Reason::Field, subject.as_str(), message)
 }
 
 impl ClusterState {
@@ -97,6 +108,11 @@ impl ClusterState {
 
         match (group, header.kind.as_str()) {
             ("", "Pod") => {
+                let address = header.metadata.annotations.get(CLIENT_ADDRESS);
+                if address.is_some_and(|it| it == "pod") {
+                    self.invalid.push(removed_client_address(&key));
+                }
+
                 let pod = MeshPod::decode(&document).map_err(failed)?;
                 let pods = if pod.has_sidecar() {
                     &mut self.mesh.pods
@@ -200,10 +216,19 @@ impl ClusterState {
 
     /// The findings of the translation and of the analysis.
     pub(super) fn findings(&self) -> Vec<Problem> {
-        let Some(config) = self.plan_config() else {
+        let Some(translation) = self.translate() else {
             return Vec::new();
         };
 
+        let mut findings =
+            analysis::check(&self.objects, &Inventory::new(&translation), &self.settings);
+        findings.extend_from_slice(&translation.ingresses.problems);
+        findings
+    }
+
+    /// What this release makes of the resources. `None` if the trust domain is unknown.
+    pub(super) fn translate(&self) -> Option<Translation> {
+        let config = self.plan_config()?;
         let clusterset = plan(
             &self.view,
             &LocalView::default(),
@@ -234,11 +259,7 @@ impl ClusterState {
         for _ in 0..2 {
             translation = translate(self.contents(&translation.references));
         }
-
-        let mut findings =
-            analysis::check(&self.objects, &Inventory::new(&translation), &self.settings);
-        findings.extend_from_slice(&translation.ingresses.problems);
-        findings
+        Some(translation)
     }
 
     /// The Services and pods, with the failovers that the labels of namespaces ask for too.

@@ -17,6 +17,7 @@ use federation_model::{Export, ServiceId};
 use serde::Serialize;
 
 use super::cluster_state::ClusterState;
+use super::mesh_losses;
 
 const MTLS: &str = ServiceExport::MTLS;
 /// Maximum number of clients that one loss names.
@@ -53,11 +54,12 @@ pub(super) fn find(before: &Before<'_>) -> Vec<Loss> {
     losses.extend(denied_clients(before));
     losses.extend(lost_exporters(before));
     losses.extend(lost_active_clusters(before.state));
+    losses.extend(mesh_losses::find(before.state));
     losses.sort_by(|a, b| a.service.cmp(&b.service));
     losses
 }
 
-fn loss(service: &ServiceId, description: String, ends_failover: bool) -> Loss {
+pub(super) fn loss(service: &ServiceId, description: String, ends_failover: bool) -> Loss {
     Loss {
         service: service.clone(),
         description,
@@ -298,7 +300,7 @@ fn needs_other_clusters(before: &Before<'_>, id: &ServiceId) -> bool {
     before.failovers.outgoing.contains(id) || own.is_some_and(|it| it.ready() == 0)
 }
 
-fn list_clients(clients: &BTreeSet<String>) -> String {
+pub(super) fn list_clients(clients: &BTreeSet<String>) -> String {
     let listed = join(clients.iter().take(MAX_CLIENTS));
     match clients.len().saturating_sub(MAX_CLIENTS) {
         0 => listed,

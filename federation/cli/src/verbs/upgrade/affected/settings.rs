@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use agent_data_plane::sidecars::OutboundTrafficPolicy;
 use agent_inject::gateway::Exposure;
 use agent_objects::service_labels::ExportByLabel;
 use agent_policy::{ISTIO_ROOT, Semantics};
@@ -36,13 +37,14 @@ pub(super) struct Settings {
     pub(super) export_by_label: ExportByLabel,
 }
 
-/// The keys that decide what the agent rejects.
+/// The keys that decide what the agent rejects or denies.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Sidecars {
     root_namespaces: Vec<String>,
     semantics: Semantics,
     read_secrets: bool,
+    outbound_traffic_policy: OutboundTrafficPolicy,
     envoy_filter_namespaces: BTreeSet<String>,
     ingress: Option<Exposure>,
 }
@@ -73,6 +75,7 @@ pub(super) fn from_config(config: &str, system: &str) -> Result<Settings, String
         ingress: sidecars.ingress.unwrap_or_default(),
         read_secrets: sidecars.read_secrets,
         semantics: sidecars.semantics,
+        outbound: sidecars.outbound_traffic_policy,
         envoy_filter_namespaces: sidecars.envoy_filter_namespaces,
         ..MeshSettings::default()
     };

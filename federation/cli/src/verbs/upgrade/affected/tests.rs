@@ -1,15 +1,11 @@
 mod losses;
-
-use std::sync::Arc;
+mod mesh_losses;
 
 use agent_manifests::yaml::{self, Node};
-use federation_model::Export;
-use federation_model::export::SharedPolicy;
-use federation_model::testing::{self, parse};
+use federation_model::testing::parse;
 use serde_json::json;
 
 use super::*;
-use crate::json::typed;
 
 const CLUSTER: &str = "
 {apiVersion: v1, kind: Service, metadata: {name: web, namespace: shop}, spec: {clusterIP: 10.96.0.7, ports: [{name: http, port: 80}]}}
@@ -48,7 +44,7 @@ fn state_with_config(
 }
 
 fn listed(state: &ClusterState) -> Vec<String> {
-    let problems = rules::problems(state, &AgentStatus::default()).into_iter();
+    let problems = rules::problems(state).into_iter();
     problems
         .map(|problem| format!("{} {}", problem.object.unwrap(), problem.reason.as_str()))
         .collect()
@@ -140,33 +136,12 @@ fn upgrade_lists_a_rule_whose_secret_is_only_in_the_namespace_of_the_gateway() {
 }
 
 #[test]
-fn upgrade_lists_a_shared_policy_of_a_service_without_a_selector() {
-    let policies = vec![SharedPolicy {
-        name: "deny".into(),
-        spec: "{}".into(),
-    }];
-    let export = Export {
-        policies,
-        ..testing::export("west", "shop/web")
-    };
-    let mut view = FederationView::default();
-    Arc::make_mut(
-        view.exports
-            .get_or_insert_with(&parse("shop/web"), Arc::default),
-    )
-    .insert(parse("west"), export.into());
-    assert_eq!(listed(&state("", &[], view.clone())), [""; 0]);
+fn upgrade_lists_a_pod_that_asks_for_its_own_address() {
+    let pod = "---
+{apiVersion: v1, kind: Pod, metadata: {name: db, namespace: shop, annotations: {isthmus.dev/client-address: pod}}}";
 
-    let export = "---\n{apiVersion: multicluster.x-k8s.io/v1beta1, kind: ServiceExport, metadata: {name: web, namespace: shop}}";
-    let state = state(export, &[], view);
-    assert_eq!(
-        listed(&state),
-        ["AuthorizationPolicy shop/deny of west other_namespace"]
-    );
-    assert_eq!(
-        rules::problems(&state, &typed(&json!({"version": "0.2.0"}))),
-        []
-    );
+    let state = state(pod, &[], FederationView::default());
+    assert_eq!(listed(&state), ["Pod shop/db field"]);
 }
 
 #[test]
@@ -209,7 +184,7 @@ fn upgrade_lists_a_rejected_route_only_if_it_is_at_a_gateway_of_isthmus() {
         });
 
         let state = state(&format!("---\n{route}"), &[], FederationView::default());
-        rules::problems(&state, &AgentStatus::default())
+        rules::problems(&state)
             .first()
             .map(|problem| !rules::is_reported(problem, &state, &AgentStatus::default()))
     };
@@ -226,7 +201,7 @@ fn upgrade_lists_a_rejected_route_only_if_it_is_at_a_gateway_of_isthmus() {
 }
 
 #[test]
-fn upgrade_lists_what_no_longer_reaches_other_namespaces() {
+fn upgrade_lists_what_does_not_reach_other_namespaces() {
     let entry =
         "{hosts: [db.example], resolution: DNS, ports: [{name: http, number: 80, protocol: HTTP}]}";
     let gateway = "{selector: {app: edge}, servers: [{port: {name: http, number: 80, protocol: HTTP}, hosts: ['*']}]}";
@@ -262,9 +237,8 @@ endpoints: [{addresses: [10.1.0.7]}]
         listed,
         [
             "DestinationRule team/db file_not_allowed",
-            "Istio Gateway team/edge gateway_moved",
+            "Istio Gateway team/edge not_root_namespace",
             "Service team/copy address_in_use",
-            "ServiceEntry team/db not_root_namespace",
         ]
     );
 }

@@ -8,8 +8,6 @@ pub(super) struct FakeServers {
     pub(super) exports: BTreeMap<String, (u64, String)>,
     /// Exports that the current stream has offered or sent.
     pub(super) mentioned: Vec<String>,
-    /// Whether offers are supported; read at the start of each stream.
-    pub(super) supports_offers: bool,
     pub(super) revision: u64,
 }
 
@@ -18,23 +16,18 @@ impl FakeServers {
         self.revision += 1;
 
         match request {
-            Request::Hello(_) => {
-                self.mentioned.clear();
-                let features = if self.supports_offers {
-                    vec![wire::Feature::Offer.into(), 99]
-                } else {
-                    vec![99]
-                };
-
-                let mut response = committed(request, self.revision);
-                if let Some(Response::Committed(committed)) = &mut response.message {
-                    committed.features = features;
+            Request::Hello(_) => self.mentioned.clear(),
+            Request::Offer(offer) => return self.compare(offer),
+            Request::Patch(patch) => {
+                let put = patch.export.clone().unwrap();
+                let stored = self.exports.get(&put.service.as_ref().unwrap().name);
+                if stored.is_none_or(|(generation, _)| *generation != patch.base_generation) {
+                    return refused(request, federation_api::UNKNOWN_BASE);
                 }
 
-                return response;
+                // The exports differ only by a label, and a patch has all labels.
+                return self.handle(&Request::Put(put));
             }
-            Request::Offer(offer) => return self.compare(offer),
-            Request::Patch(_) => panic!("these servers do not accept patches"),
             Request::Put(put) => {
                 let name = put.service.as_ref().unwrap().name.clone();
                 self.mentioned.push(name.clone());

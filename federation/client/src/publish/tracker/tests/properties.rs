@@ -10,8 +10,6 @@ enum Event {
     Exchange(usize),
     /// So many requests are sent. The stream breaks before their responses arrive.
     Disconnect(usize),
-    /// The next server does or does not support offers.
-    SwitchServer(bool),
     /// The agent restarts with this clock.
     Restart(u64),
 }
@@ -22,7 +20,6 @@ fn events() -> impl Strategy<Value = Vec<Event>> {
         set.prop_map(Event::Update),
         (0usize..6).prop_map(Event::Exchange),
         (0usize..6).prop_map(Event::Disconnect),
-        any::<bool>().prop_map(Event::SwitchServer),
         (0u64..5_000).prop_map(Event::Restart),
     ];
     proptest::collection::vec(event, 0..24)
@@ -56,10 +53,6 @@ proptest! {
                         let Some(request) = fixture.next() else { break };
                         servers.handle(&request);
                     }
-                    fixture.tracker.start_stream();
-                }
-                Event::SwitchServer(supports_offers) => {
-                    servers.supports_offers = supports_offers;
                     fixture.tracker.start_stream();
                 }
                 Event::Restart(clock) => {

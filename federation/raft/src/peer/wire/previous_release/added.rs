@@ -1,5 +1,5 @@
-//! The variants that release 0.2 lacks keep their encoding. Each sample is one line of a fixture,
-//! so a new variant can get its sample before its release.
+//! The variants that `variants.rs` lists after `added:` keep their encoding. Each sample is one
+//! line of a fixture, so a new variant can get its sample before its release.
 
 use std::collections::BTreeSet;
 

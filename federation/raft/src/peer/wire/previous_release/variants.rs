@@ -19,8 +19,8 @@ use crate::types::Entry;
 
 /// Lists samples of an enum. It does not compile if a variant has no sample.
 ///
-/// Name the variants that release 0.2 lacks at the end: `; added: A, B`. Their samples belong in
-/// `added.rs`.
+/// The recorded lists cannot grow, so name new variants at the end: `; added: A, B`. Their samples
+/// belong in `added.rs`.
 macro_rules! samples {
     (
         $enum:ident: $($variant:ident $({ $($fields:tt)* })? $(( $($values:tt)* ))?),* $(,)?

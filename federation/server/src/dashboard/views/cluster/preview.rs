@@ -47,7 +47,8 @@ pub(super) fn preview(
     let after = before
         .after(&Event::Drained(cluster.clone(), DrainScope::Cluster).into())
         .ok()?;
-    let is_fence = !snapshot.server.drains_are_last_resort;
+    // The preview is that of `isthmus drain` without options.
+    let is_fence = false;
     let mut own = own.to_vec();
     own.retain(|export| !DrainScope::Cluster.spares(&export.service, is_fence));
     let services = own.iter().map(|export| &export.service).collect();

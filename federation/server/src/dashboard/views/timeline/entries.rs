@@ -127,7 +127,6 @@ impl EntryKind {
                 Cause::NoGateway => Self::Gateway,
                 Cause::GatewaysUnreachable
                 | Cause::LinkDown
-                | Cause::CallerOutdated
                 | Cause::NoRelay
                 | Cause::NoInternalPort
                 | Cause::RelayNotAllowed

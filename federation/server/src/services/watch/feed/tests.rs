@@ -11,8 +11,6 @@ use proptest::prelude::*;
 use super::*;
 
 const CAPACITY: usize = 600;
-/// It does not accept patches, and the next watcher accepts no patches of addresses.
-const OLD_WATCHER: usize = 0;
 
 fn cluster(number: usize) -> ClusterId {
     format!("c{number}").parse().unwrap()
@@ -145,11 +143,7 @@ impl Watcher {
     fn new(number: usize) -> Self {
         Self {
             number,
-            feed: Feed::new(
-                cluster(number),
-                None,
-                PatchSupport::new(number != OLD_WATCHER, number > OLD_WATCHER + 1),
-            ),
+            feed: Feed::new(cluster(number), None),
             pending: VecDeque::new(),
             view: FederationView::default(),
             snapshots: 0,
@@ -187,7 +181,7 @@ impl Watcher {
                     self.view.upsert(item);
                 }
                 Event::Patch(change) => match change.to_patch() {
-                    Some(patch) => assert!(self.view.patch(&patch) && self.number != OLD_WATCHER),
+                    Some(patch) => assert!(self.view.patch(&patch)),
                     None => self.view.upsert(Item::Export(change.export)),
                 },
                 Event::Remove(key) => {

@@ -28,7 +28,6 @@ fn catalog() -> CatalogView {
         at("192.0.2.1:443", with_relays("east", &[])),
         at("192.0.2.2:443", with_relays("west", &["south"])),
         at("192.0.2.3:443", testing::relay("south")),
-        at("192.0.2.4:443", testing::cluster("old")),
         behind_nat("shop", &["south"]),
         behind_nat("plant", &[]),
         office,
@@ -108,7 +107,6 @@ fn route_names_the_addresses_of_its_path_or_how_to_get_one() {
             ["shop", "plant"],
             ["none", "join --context kind --relays south"],
         ),
-        (["old", "shop"], ["none", "only directly; isthmus upgrade"]),
     ] {
         expect(&catalog, pair, expected);
     }

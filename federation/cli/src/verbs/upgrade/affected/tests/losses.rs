@@ -1,7 +1,10 @@
 //! What the upgrade lists for the Service `shop/app`, which west exports too.
 
+use std::sync::Arc;
+
 use agent_objects::service_labels::ExportByLabel;
 use federation_model::active_cluster::ActiveCluster;
+use federation_model::{Export, testing};
 
 use super::super::losses::{self, Before};
 use super::*;
