@@ -61,9 +61,13 @@ impl Ir {
             return false;
         };
 
+        let service = &id.port.service;
+        let mut waypoints = self.waypoints.group(|(own, _)| own.cmp(&service.namespace));
+        let has_istio_waypoint = waypoints.any(|(_, waypoint)| waypoint.routed.contains_key(id));
+
         let mut endpoints = backend.port.endpoints();
         backend.port.app != AppProtocol::Tcp
-            && self.waypoint_without_pods(&id.port.service).is_some()
+            && (has_istio_waypoint || self.waypoint_without_pods(service).is_some())
             && endpoints.all(|endpoint| endpoint.cluster != self.trust().cluster)
     }
 

@@ -24,8 +24,8 @@ pub enum Action {
 }
 
 impl Action {
-    /// Whether a client gets another result than from a pod of the `called` service. Timeouts,
-    /// retries and the choice of a subset do not count.
+    /// Whether a client gets another result than from any pod of the `called` service. Timeouts and
+    /// retries do not count.
     pub fn changes_requests_to(&self, called: &ServiceId) -> bool {
         let Some(forward) = self.as_forward() else {
             return true;
@@ -37,7 +37,7 @@ impl Action {
             || forward.host.is_some()
             || !forward.request.is_empty()
             || weighted.any(|it| it.host.is_some() || !it.request.is_empty())
-            || destinations.any(|to| to.service.id != *called)
+            || destinations.any(|to| to.service.id != *called || to.subset.is_some())
     }
 
     /// How the request is forwarded, if it is.
