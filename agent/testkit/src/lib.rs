@@ -17,5 +17,6 @@ pub mod envoy;
 pub mod fake_api;
 pub mod gateway_api;
 pub mod node_stream;
+pub mod random_policies;
 pub mod resources;
 pub mod routes_page;

@@ -4,6 +4,7 @@
 
 mod certificates;
 mod databases;
+mod evaluator;
 mod host;
 mod istio_waypoint;
 mod late_detection;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use agent_data_plane::ExportedPort;
 use agent_policy::{Call, Connection, ConnectionChecks, Request, Sent, Verdict};
 use agent_testkit::clusterset::{exported_route, port};
+use agent_testkit::random_policies::{PolicyValues, authorization_policy};
 use agent_testkit::resources::{pod, resource};
 use federation_model::testing::parse;
 use federation_model::{ExportScope, Revoked, SpiffeId};
@@ -40,73 +41,32 @@ struct Case {
     resources: Vec<Value>,
 }
 
-/// A list with up to two entries such as `{"source": {"notPrincipals": ["*"]}}`.
-fn entries(
-    name: &'static str,
-    fields: &[(&str, &[&str])],
-) -> impl Strategy<Value = Vec<Value>> + use<> {
-    let mut conditions = Vec::new();
-    for (field, values) in fields {
-        for field in [
-            field.to_string(),
-            format!("not{}{}", field[..1].to_uppercase(), &field[1..]),
-        ] {
-            conditions.extend(values.iter().map(|value| (field.clone(), json!([value]))));
-        }
-    }
-
-    vec(
-        subsequence(conditions, 1..=2)
-            .prop_map(move |fields| json!({name: Value::from_iter(fields)})),
-        0..=2,
-    )
-}
-
 fn policy() -> impl Strategy<Value = Value> {
-    let from = entries(
-        "source",
-        &[
-            (
-                "principals",
-                &[
-                    "*",
-                    "cluster.local/ns/shop/sa/web",
-                    "west.lab/*",
-                    "*/sa/web",
-                ],
-            ),
+    let principals = [
+        "*",
+        "cluster.local/ns/shop/sa/web",
+        "west.lab/*",
+        "*/sa/web",
+    ];
+    authorization_policy(PolicyValues {
+        source: &[
+            ("principals", &principals),
             ("namespaces", &["shop", "ot*", "*op"]),
             ("ipBlocks", &["127.0.0.0/8", "10.0.0.0/8"]),
             ("remoteIpBlocks", &["127.0.0.0/8"]),
         ],
-    );
-
-    let to = entries(
-        "operation",
-        &[
+        operation: &[
             ("ports", &["15006", "80"]),
             ("methods", &["GET"]),
             ("paths", &["/admin*"]),
             ("hosts", &["web.*"]),
         ],
-    );
-
-    let when = vec![
-        json!({"key": "connection.sni", "values": ["*.clusterset.local"]}),
-        json!({"key": "request.headers[x-user]", "notValues": ["bob"]}),
-        json!({"key": "destination.ip", "values": ["127.0.0.0/8"]}),
-    ];
-
-    let rule = (from, to, subsequence(when, 0..=1)).prop_map(|(from, to, when)| {
-        Value::from_iter(
-            [("from", from), ("to", to), ("when", when)]
-                .into_iter()
-                .filter(|(_, list)| !list.is_empty()),
-        )
-    });
-
-    (select(vec!["ALLOW", "DENY"]), vec(rule, 1..=2))
-        .prop_map(|(action, rules)| json!({"action": action, "rules": rules}))
+        when: vec![
+            json!({"key": "connection.sni", "values": ["*.clusterset.local"]}),
+            json!({"key": "request.headers[x-user]", "notValues": ["bob"]}),
+            json!({"key": "destination.ip", "values": ["127.0.0.0/8"]}),
+        ],
+    })
 }
 
 fn case() -> impl Strategy<Value = Case> {
