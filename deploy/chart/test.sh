@@ -181,19 +181,20 @@ enables() {
     "$bin/helm" template isthmus "$here" --values "$here/ci/print-values.yaml" --set "$1" >features.yaml 2>render ||
         problem "$1: helm template: $(cat render)"
     found=''
-    for feature in 'sidecars=name: isthmus-sidecars' 'ambient=name: isthmus-node' 'waypoints=waypoints = true' \
+    for feature in 'sidecars=name: isthmus-sidecars' 'ambient=name: pods.ambient' 'cni=cni = ' 'nodes=name: isthmus-node' 'waypoints=waypoints = true' \
         'deployments=name: isthmus-ingress' 'secrets=resources: \[secrets[a-z, ]*\], verbs: \[get\]'; do
         if grep -q "${feature#*=}" features.yaml; then found="$found ${feature%%=*}"; fi
     done
     [ "$found" = " $2" ] || problem "$1 enables$found instead of $2"
 }
 enables sidecars.enabled=true 'sidecars'
+enables sidecars.enabled=true,sidecars.capture=node 'sidecars nodes'
 enables sidecars.readSecrets=true 'sidecars secrets'
-enables ambient.enabled=true 'sidecars ambient'
-enables ambient.waypoints=true 'sidecars ambient waypoints deployments'
-enables ambient.machines=true 'sidecars ambient secrets'
+enables ambient.enabled=true 'sidecars ambient cni nodes'
+enables ambient.waypoints=true 'sidecars ambient cni nodes waypoints deployments'
+enables ambient.machines=true 'sidecars ambient cni nodes secrets'
 enables ingress.enabled=true 'sidecars deployments secrets'
-enables ingress.enabled=true,ambient.enabled=true 'sidecars ambient waypoints deployments secrets'
+enables ingress.enabled=true,ambient.enabled=true 'sidecars ambient cni nodes waypoints deployments secrets'
 sed 's/runAsNonRoot: true/runAsNonRoot: false/' agent.yaml >root.yaml
 kubectl apply --server-side --dry-run=server -f root.yaml 2>&1 | grep -q 'would violate PodSecurity' ||
     problem "the API server accepts a pod that runs as root"

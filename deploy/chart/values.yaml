@@ -422,7 +422,7 @@ sidecars:
   # What the applications of new pods see as the address of their clients. original: the client's. fixed: 169.254.15.6.
   clientAddress: fixed
   # What redirects the connections of a pod to its sidecar. pod: an init container of the pod, which needs NET_ADMIN. node: a
-  # DaemonSet in nodeNamespace, so that pods comply with the restricted pod security standard.
+  # DaemonSet in nodeNamespace, so that pods comply with the restricted pod security standard. Node proxies then filter UDP for these pods.
   capture: pod
   # The image of that init container, which needs only nft. `make images` builds a small one, isthmus:VERSION-capture. Default: the
   # published small image, or `image` if image.repository, image.tag or image.digest is set.

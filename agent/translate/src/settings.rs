@@ -49,6 +49,8 @@ pub struct MeshSettings {
     pub cluster_local_failover: bool,
     /// `None` disables ambient mode.
     pub ambient: Option<AmbientSettings>,
+    /// The namespace of the node proxies, if they run. Without ambient mode, they only filter UDP.
+    pub node_namespace: Option<Namespace>,
     /// The service accounts of the east-west gateways.
     pub gateway_accounts: Vec<(Namespace, String)>,
 }

@@ -245,7 +245,9 @@ impl Translator {
                 &policies.all.targets,
                 settings,
             ),
-            nodes: self.nodes.update(&workloads, settings.ambient.as_ref()),
+            nodes: self
+                .nodes
+                .update(&workloads, settings.node_namespace.as_ref()),
             waypoints,
             ingresses,
             authorizers: self.authorizers(&catalog).into(),

@@ -9,6 +9,15 @@
 {{- if or .Values.sidecars.enabled .Values.sidecars.readSecrets .Values.ingress.enabled (include "isthmus.hasAmbient" .) }}true{{ end }}
 {{- end }}
 
+{{- /* Node proxies also filter UDP for the pods with a sidecar, which an init container cannot do. */}}
+{{- define "isthmus.hasNodeProxies" -}}
+{{- if or (include "isthmus.hasAmbient" .) (and (include "isthmus.hasSidecars" .) (eq .Values.sidecars.capture "node")) }}true{{ end }}
+{{- end }}
+
+{{- define "isthmus.hasCniPlugin" -}}
+{{- if and (include "isthmus.hasAmbient" .) .Values.ambient.cni.enabled }}true{{ end }}
+{{- end }}
+
 {{- /* ambient.enabled is not enough: the permission to create Deployments gives access to Secrets. */}}
 {{- define "isthmus.deploysEnvoys" -}}
 {{- if or .Values.ingress.enabled (dig "ambient" "waypoints" false .Values.AsMap) }}true{{ end }}

@@ -8,11 +8,11 @@ agent = "https://isthmus-agent.{{ .Release.Namespace }}.svc:15012"
 agent_ca = "/etc/isthmus/ca.pem"
 agent_token_file = "/etc/isthmus/token"
 lock_dir = "/run/isthmus-node"
-{{- if .Values.ambient.cni.enabled }}
+{{- if include "isthmus.hasCniPlugin" . }}
 cni = {conf_dir = {{ toJson .Values.ambient.cni.confDir }}, bin_dir = {{ toJson .Values.ambient.cni.binDir }}}
 {{- end }}
 {{- end }}
-{{- if and .Values.agent.enabled (include "isthmus.hasAmbient" .) }}
+{{- if and .Values.agent.enabled (include "isthmus.hasNodeProxies" .) }}
 {{- $hasAppArmorField := semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version }}
 {{- $namespace := include "isthmus.nodeNamespace" . | quote }}
 # No permissions: the node proxy only uses the token to authenticate to the agent. Not in the release's namespace, because the

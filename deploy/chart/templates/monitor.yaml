@@ -10,7 +10,7 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  {{- if include "isthmus.hasAmbient" . }}
+  {{- if include "isthmus.hasNodeProxies" . }}
   namespaceSelector: {matchNames: [{{ .Release.Namespace }}, {{ include "isthmus.nodeNamespace" . }}]}
   {{- end }}
   selector:

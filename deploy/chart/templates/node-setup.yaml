@@ -1,4 +1,4 @@
-{{- if and .Values.agent.enabled (include "isthmus.hasAmbient" .) }}
+{{- if and .Values.agent.enabled (include "isthmus.hasNodeProxies" .) }}
 {{- $hasAppArmorField := semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version }}
 # Opens the network namespaces of pods for the node proxy, and installs the CNI plugin. It has no token, and listens only on a Unix socket.
 apiVersion: apps/v1
@@ -51,7 +51,7 @@ spec:
             limits: {memory: 128Mi}
           securityContext:
             {{- $security := include "isthmus.nodeSecurity" $hasAppArmorField | fromYaml }}
-            {{- if .Values.ambient.cni.enabled }}
+            {{- if include "isthmus.hasCniPlugin" . }}
             {{- /* It installs and tests the CNI plugin in the root directory of the node. */}}
             {{- $_ := set $security.capabilities "add" (append $security.capabilities.add "SYS_CHROOT") }}
             {{- end }}

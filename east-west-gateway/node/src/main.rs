@@ -50,7 +50,8 @@ const EXAMPLES: &str = "Examples:
   isthmus-node setup --config /etc/isthmus/node.toml   in a second pod: does all that needs hostPID
   isthmus-node wait              in an init container: exits when the node proxy has written the rules of the pod
 
-The DaemonSet isthmus-node runs it if the chart value ambient.enabled is true.
+The DaemonSet isthmus-node runs it if the chart value ambient.enabled is true, or
+sidecars.capture is `node`.
 
 Exit codes: 0 stopped on request, 64 invalid command line or configuration, 69 port in use or no access to the
 processes of the node, 70 internal error, 74 directory not usable.";

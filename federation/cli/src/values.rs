@@ -217,9 +217,14 @@ impl Values {
         })
     }
 
-    /// Whether node proxies run, as `isthmus.hasAmbient` of the chart decides.
+    /// Whether pods can be in ambient mode, as `isthmus.hasAmbient` of the chart decides.
     pub(crate) fn has_ambient(&self) -> bool {
         self.ambient.enabled || self.ambient.waypoints || self.ambient.machines
+    }
+
+    /// Whether node proxies run, as `isthmus.hasNodeProxies` decides.
+    pub(crate) fn has_node_proxies(&self) -> bool {
+        self.has_ambient() || (self.has_webhook() && self.sidecars.capture == "node")
     }
 
     /// Whether the webhook that adds sidecars runs, as `isthmus.hasSidecars` decides.

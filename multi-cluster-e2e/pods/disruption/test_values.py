@@ -4,9 +4,9 @@ from functools import partial
 
 import pytest
 
-from support.callers import REMOTE_AMBIENT, Caller
+from support.callers import LOCAL_PLAIN, REMOTE_AMBIENT, Caller
 from support.components import helm, wait_rolled_out
-from support.lab import WAYPOINT, applied, apply, host, run, wait_for, wait_ready
+from support.lab import MESHED, WAYPOINT, applied, apply, host, pod_field, run, wait_for, wait_ready
 from support.resources import client, resource, server, waypoint
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("few_pods")]
@@ -28,3 +28,23 @@ def test_waypoints_work_without_any_other_value() -> None:
     finally:
         helm("rollback", "isthmus", cluster="east")
         wait_rolled_out("east")
+
+
+def test_policies_apply_to_udp_with_only_the_capture_daemon_set() -> None:
+    """West has `sidecars.capture=node`."""
+    values = ",".join(f"{name}=false" for name in OTHER_FEATURES if name != "sidecars.enabled")
+    deny_all = resource("AuthorizationPolicy", "deny", MESHED, selector={"matchLabels": {"app": "server"}})
+    address = pod_field(MESHED, "server", "status.podIP")
+
+    def is_answered() -> bool:
+        return bool(LOCAL_PLAIN.call("udp_destination", address) == "west")
+
+    run("isthmus", "upgrade", "--context=kind-west", "--set", values)
+    try:
+        wait_for(is_answered, True)
+        with applied(deny_all):
+            wait_for(is_answered, False)
+        wait_for(is_answered, True)
+    finally:
+        helm("rollback", "isthmus", cluster="west")
+        wait_rolled_out("west")

@@ -250,7 +250,7 @@ impl KubernetesTasks {
             machines: sidecars.as_ref().and_then(|sidecars| sidecars.machines),
             pod_conditions: sidecars
                 .as_ref()
-                .filter(|sidecars| sidecars.has_ambient)
+                .filter(|sidecars| sidecars.has_node_proxies)
                 .map(|_| PodConditions(self.api.client())),
             mesh,
         };

@@ -115,6 +115,7 @@ impl KubernetesConfig {
         };
 
         let accounts = self.control.iter().flat_map(|control| &control.accounts);
+        let node_namespace = sidecars.node_proxy_namespace().cloned();
 
         MeshSettings {
             // It is a key of the whole configuration: `Config::mesh_settings` sets it.
@@ -133,6 +134,7 @@ impl KubernetesConfig {
             envoy_filter_namespaces: sidecars.envoy_filter_namespaces,
             cluster_local_failover: sidecars.cluster_local_failover,
             global_hosts: Default::default(),
+            node_namespace,
             gateway_accounts: accounts
                 .map(|it| (it.namespace.clone(), it.name.clone()))
                 .collect(),

@@ -65,6 +65,18 @@ pub struct SidecarConfig {
     pub ambient: Option<AmbientConfig>,
 }
 
+impl SidecarConfig {
+    /// The namespace of the node proxies, if the chart runs them: in ambient mode, and beside the
+    /// capture DaemonSet.
+    pub(crate) fn node_proxy_namespace(&self) -> Option<&Namespace> {
+        if self.ambient.is_some() || self.capture_image.is_none() {
+            Some(&self.node_namespace)
+        } else {
+            None
+        }
+    }
+}
+
 /// The table `[sidecars.ambient]`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -38,7 +38,7 @@ pub(crate) struct SidecarTasks {
     pub(crate) injector: Injector,
 
     settings: Settings,
-    pub(crate) has_ambient: bool,
+    pub(crate) has_node_proxies: bool,
     has_capture_daemon_set: bool,
     pub(crate) node_namespace: Namespace,
     /// The listen address for virtual machines.
@@ -112,7 +112,7 @@ impl SidecarTasks {
             namespaces: watch::Sender::default(),
             injector,
             settings,
-            has_ambient: sidecars.ambient.is_some(),
+            has_node_proxies: sidecars.node_proxy_namespace().is_some(),
             has_capture_daemon_set: sidecars.capture_image.is_none(),
             node_namespace: sidecars.node_namespace.clone(),
             machines: sidecars
@@ -162,7 +162,7 @@ impl SidecarTasks {
             follow_namespaces(
                 self.translations,
                 self.namespaces,
-                self.has_ambient.then_some(self.node_namespace),
+                self.has_node_proxies.then_some(self.node_namespace),
                 drain.clone(),
             ),
         );

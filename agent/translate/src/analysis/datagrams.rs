@@ -62,7 +62,7 @@ pub(super) fn check(
         };
         let message = format!(
             "any local client can send to the UDP port {port} of Service {service}, because a sidecar \
-             does not see UDP; set the chart value ambient.enabled, so that node proxies filter it, or \
+             does not see UDP; set the chart value sidecars.capture=node, so that node proxies filter it, or \
              allow the port here and restrict it with a NetworkPolicy"
         );
 

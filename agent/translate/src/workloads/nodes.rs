@@ -7,8 +7,7 @@ use std::sync::Arc;
 use agent_inject::ambient::{DEFAULT_NODE_NAMESPACE, NODE_PROXY};
 use agent_ir::memo::Derived;
 use agent_ir::{AmbientNode, AmbientNodes, Topology, Workload, Workloads, WorkloadsByKey};
-
-use crate::cluster::AmbientSettings;
+use federation_model::Namespace;
 
 /// The topology of a node, and the name of something on it.
 type OnNode = (Arc<[Topology]>, Arc<str>);
@@ -28,7 +27,7 @@ impl NodeTable {
     pub(crate) fn update(
         &mut self,
         workloads: &Workloads,
-        settings: Option<&AmbientSettings>,
+        namespace: Option<&Namespace>,
     ) -> AmbientNodes {
         let workloads = workloads.by_key();
         let before = replace(&mut self.workloads, workloads.clone());
@@ -40,7 +39,7 @@ impl NodeTable {
             }
         }
 
-        let namespace = settings.map_or(DEFAULT_NODE_NAMESPACE, |settings| settings.nodes.as_str());
+        let namespace = namespace.map_or(DEFAULT_NODE_NAMESPACE, Namespace::as_str);
         let old_proxies = self.proxies.table().clone();
         let proxies = self.proxies.update(workloads, |_, pod| {
             let key = || (pod.topology.as_slice().into(), Arc::clone(&pod.name));
@@ -53,7 +52,7 @@ impl NodeTable {
             stale.insert(Arc::clone(topology));
         }
 
-        // Clusters without ambient mode need no index of their pods.
+        // Clusters without node proxies need no index of their pods.
         if proxies.is_empty() {
             self.pods = Derived::default();
             return self.nodes.clone();

@@ -127,9 +127,7 @@ pub(crate) async fn create_node_namespace(
     values: &Values,
 ) -> Result<(), Failure> {
     let name = values.node_namespace.as_str();
-    let has_daemon_set =
-        values.has_ambient() || (values.has_webhook() && values.sidecars.capture == "node");
-    if !has_daemon_set
+    if !values.has_node_proxies()
         || name == "kube-system"
         || !cluster.get(&["namespace", name]).await?.is_empty()
     {

@@ -82,7 +82,7 @@ pub(crate) async fn wait_for_node_proxies(
     values: &Values,
     progress: &Progress,
 ) -> Result<(), Failure> {
-    if !values.has_ambient() {
+    if !values.has_node_proxies() {
         return Ok(());
     }
     let cluster = cluster.in_namespace(&values.node_namespace);

@@ -35,6 +35,7 @@ pub(super) fn find(state: &ClusterState) -> Vec<Loss> {
     };
 
     let ir = &*translation.ir;
+    let has_node_proxies = state.settings.node_namespace.is_some();
     let mut losses = Vec::new();
     for (id, service) in translation.mesh.services.iter() {
         let mut descriptions = BTreeSet::new();
@@ -44,7 +45,9 @@ pub(super) fn find(state: &ClusterState) -> Vec<Loss> {
                 descriptions.extend(denied_pods(ir, &server));
             }
         }
-        descriptions.extend(service.udp.iter().filter_map(|it| datagrams(ir, it)));
+        for port in &service.udp {
+            descriptions.extend(datagrams(ir, port, has_node_proxies));
+        }
         descriptions.extend(plaintext_endpoints(ir, id, service));
         losses.extend(descriptions.into_iter().map(|text| loss(id, text, false)));
     }
@@ -145,14 +148,14 @@ fn denied_pods(ir: &Ir, server: &Server<'_>) -> Option<String> {
     ))
 }
 
-fn datagrams(ir: &Ir, port: &MeshPort) -> Option<String> {
+fn datagrams(ir: &Ir, port: &MeshPort, has_node_proxies: bool) -> Option<String> {
     let server = first_server(ir, port)?;
     let own = &ir.trust().trust_domain;
     if is_complete(&server.policies.tcp.plaintext_sources(own, server.port)) {
         return None;
     }
 
-    let clients = if is_ambient(server.pod) || ir.has_node_proxy(server.pod) {
+    let clients = if has_node_proxies {
         "local clients"
     } else {
         "local clients of its import"

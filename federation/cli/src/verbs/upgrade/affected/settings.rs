@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 
 use agent_data_plane::sidecars::OutboundTrafficPolicy;
+use agent_inject::ambient::DEFAULT_NODE_NAMESPACE;
 use agent_inject::gateway::Exposure;
 use agent_objects::service_labels::ExportByLabel;
 use agent_policy::{ISTIO_ROOT, Semantics};
 use agent_translate::{MeshSettings, Proxies};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -47,6 +49,9 @@ struct Sidecars {
     outbound_traffic_policy: OutboundTrafficPolicy,
     envoy_filter_namespaces: BTreeSet<String>,
     ingress: Option<Exposure>,
+    capture_image: Option<IgnoredAny>,
+    ambient: Option<IgnoredAny>,
+    node_namespace: Option<String>,
 }
 
 pub(super) fn from_config(config: &str, system: &str) -> Result<Settings, String> {
@@ -63,7 +68,14 @@ pub(super) fn from_config(config: &str, system: &str) -> Result<Settings, String
         root.push(ISTIO_ROOT);
     }
 
+    let mut node_namespace = None;
+    if sidecars.ambient.is_some() || sidecars.capture_image.is_none() {
+        let name = sidecars.node_namespace.as_deref();
+        node_namespace = name.unwrap_or(DEFAULT_NODE_NAMESPACE).parse().ok();
+    }
+
     let mesh = MeshSettings {
+        node_namespace,
         proxies,
         cluster_domain: config.cluster_domain.parse().unwrap_or_default(),
         root: root.into_iter().flat_map(str::parse).collect(),
