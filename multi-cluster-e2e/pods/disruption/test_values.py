@@ -6,7 +6,7 @@ import pytest
 
 from support.callers import LOCAL_PLAIN, REMOTE_AMBIENT, Caller
 from support.components import helm, wait_rolled_out
-from support.lab import MESHED, WAYPOINT, applied, apply, host, pod_field, run, wait_for, wait_ready
+from support.lab import MESHED, WAYPOINT, address, applied, apply, host, run, wait_for, wait_ready
 from support.resources import client, resource, server, waypoint
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("few_pods")]
@@ -34,10 +34,10 @@ def test_policies_apply_to_udp_with_only_the_capture_daemon_set() -> None:
     """West has `sidecars.capture=node`."""
     values = ",".join(f"{name}=false" for name in OTHER_FEATURES if name != "sidecars.enabled")
     deny_all = resource("AuthorizationPolicy", "deny", MESHED, selector={"matchLabels": {"app": "server"}})
-    address = pod_field(MESHED, "server", "status.podIP")
+    pod = address(MESHED, "server")
 
     def is_answered() -> bool:
-        return bool(LOCAL_PLAIN.call("udp_destination", address) == "west")
+        return bool(LOCAL_PLAIN.call("udp_destination", pod) == "west")
 
     run("isthmus", "upgrade", "--context=kind-west", "--set", values)
     try:

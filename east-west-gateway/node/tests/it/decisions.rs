@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use agent_ambient::{Changes, NodeConfig, PodNetwork};
 use agent_testkit::resources::{Resources, pod, resource, service, settings};
-use agent_translate::cluster::AmbientSettings;
 use agent_translate::{MeshSettings, Translator};
 use federation_model::ExportScope;
 use federation_model::testing::parse;
@@ -24,17 +23,8 @@ fn only_pods_of_the_node_namespace_are_node_proxies() {
     let mut all = Resources::decode(&pods);
     all.mesh.pods_without_sidecar = std::mem::take(&mut all.mesh.pods);
 
-    let system = parse("isthmus-system");
-    let nodes = parse("nodes");
-    let ambient = Some(AmbientSettings {
-        system,
-        nodes,
-        reads_istio_label: false,
-        has_machines: false,
-    });
-
     let mut translator = Translator::new(MeshSettings {
-        ambient,
+        node_namespace: Some(parse("nodes")),
         ..settings()
     });
     let ir = all

@@ -19,6 +19,7 @@ use proptest::test_runner::TestRunner;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpSocket;
+use tokio::time::timeout;
 
 use super::{Mesh, isolated};
 
@@ -100,7 +101,9 @@ impl Client {
 
         let exchange = async {
             let mut stream = socket.connect(self.server).await?;
-            tokio::time::sleep(self.pause).await;
+            if let Ok(read) = timeout(self.pause, stream.read_u8()).await {
+                return Err(read.expect_err("the server never speaks first"));
+            }
             stream.write_all(self.message.as_bytes()).await?;
 
             let mut echo = vec![0; self.message.len()];
