@@ -46,10 +46,14 @@ SYSTEM_TESTS := $(foreach crate,$(SYSTEM_CRATES),package($(crate)) |) \
 # These system tests check the simulator and the benchmarks, not the product. They are parts of `make verify`.
 SIMULATOR_TESTS := package(multi-cluster-e2e-sim) & test(/finds_every_planted_defect|runs_of_a_seed_are_identical/)
 BENCHMARK_TESTS := binary_id(multi-cluster-e2e-bench::small_runs)
+# The longest system tests are a part too, so that `.ci/run` ends within 90 minutes on two slow cores.
+LONG_TESTS := test(/^monitoring::(night|lost_servers|health_views)::|^kubernetes::(silent_api_server|permissions)::/) | \
+	test(/install_suits_each_platform|more_entries_than_their_disks_hold|removed_and_reinstalled|resumes_watches_after_api_server/) | \
+	test(/rotation_continues_with_each_new_leader|leader_outlasts_the_api_server|never_exceeds_its_ramp_up_share/)
 
 .DEFAULT_GOAL := help
 .PHONY: help lab test lint test-system check e2e soak verify lab-programs programs test-programs optimized rust-tests system-tests docs docs-check site chart-check \
-	verify-check lab-check pod-tests lint-rust lint-scripts check-changes default-failover with-telemetry wan kernel simulator benchmarks $(POD_PARTS) fixtures torture bench sim traffic-sim fuzz setup envoy \
+	verify-check lab-check pod-tests lint-rust lint-scripts check-changes default-failover with-telemetry wan kernel simulator benchmarks long-tests $(POD_PARTS) fixtures torture bench sim traffic-sim fuzz setup envoy \
 	acme istio-crds kubernetes prometheus chromium luacheck namespace-tools network-tools build dist fmt deny clean kind kind-down images conformance \
 	gateway-conformance interop upgrade
 
@@ -99,7 +103,7 @@ rust-tests:
 	$(CARGO) test --locked --doc -p agent-objects
 
 system-tests:
-	$(NEXTEST) --profile $@ --filterset '($(SYSTEM_TESTS)) - ($(SIMULATOR_TESTS)) - ($(BENCHMARK_TESTS))' $(ARGS)
+	$(NEXTEST) --profile $@ --filterset '($(SYSTEM_TESTS)) - ($(SIMULATOR_TESTS)) - ($(BENCHMARK_TESTS)) - ($(LONG_TESTS))' $(ARGS)
 
 # Only clippy compiles the examples, which take long to link.
 lint-rust:
@@ -142,6 +146,9 @@ simulator: programs
 
 benchmarks: envoy network-tools programs
 	$(NEXTEST) --profile $@ --filterset '$(BENCHMARK_TESTS)'
+
+long-tests: test-programs
+	$(NEXTEST) --profile $@ --filterset '$(LONG_TESTS)' $(ARGS)
 
 pod-tests:
 	@$(PYTEST) --binaries=$(abspath $(TARGET))/debug -m smoke $(ARGS)

@@ -133,7 +133,7 @@ SOAK_IN_OWN_LABS = [
     on_pods("publish", lab=Lab.OWN, programs=("docker-registry", "qemu-aarch64-static", "cosign")),
     conformance("conformance", "MCS_SUITE"),
     conformance("gateway-conformance", "GATEWAY_SUITE"),
-    *map(in_rust, ("wan", "kernel", "with-telemetry", "simulator", "benchmarks")),
+    *map(in_rust, ("wan", "kernel", "with-telemetry", "simulator", "benchmarks", "long-tests")),
 ]
 
 PARTS = [
