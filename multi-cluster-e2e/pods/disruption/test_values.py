@@ -37,7 +37,7 @@ def test_policies_apply_to_udp_with_only_the_capture_daemon_set() -> None:
     pod = address(MESHED, "server")
 
     def is_answered() -> bool:
-        return bool(LOCAL_PLAIN.call("udp_destination", pod) == "west")
+        return bool(LOCAL_PLAIN.call("udp_destination", pod) == "server")
 
     run("isthmus", "upgrade", "--context=kind-west", "--set", values)
     try:
