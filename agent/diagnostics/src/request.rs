@@ -122,6 +122,10 @@ impl ClientRequest {
         }
     }
 
+    pub(super) fn is_of_ambient_pod(&self) -> bool {
+        self.pod.as_ref().is_some_and(|pod| pod.mode.is_ambient())
+    }
+
     pub(super) fn client(&self) -> Client<'_> {
         Client {
             namespace: self.namespace.as_ref(),

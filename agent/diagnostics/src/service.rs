@@ -102,8 +102,17 @@ impl ServicePage<'_> {
     ) -> Value {
         let host = id.host();
         let unlisted = self.unlisted(id, owner);
-        let find = |id: &BackendId| self.view.backend(id).map(AsRef::as_ref);
-        let (backend, routes) = match &unlisted {
+        let local_only = self.without_failover(id);
+        let find = |other: &BackendId| match &local_only {
+            Some(backend) if other == id => Some(backend),
+            _ => self.view.backend(other).map(AsRef::as_ref),
+        };
+
+        // Without an endpoint, an ambient client does not reach the waypoint with the routes.
+        let unreachable = local_only
+            .as_ref()
+            .filter(|it| it.port.priorities.is_empty());
+        let (backend, routes) = match unlisted.as_ref().or(unreachable) {
             Some(backend) => (Some(backend), Arc::default()),
             None => (find(id), routes.cloned().unwrap_or_default()),
         };
@@ -139,6 +148,22 @@ impl ServicePage<'_> {
         }
 
         page
+    }
+
+    /// The local endpoints, if a route keeps an ambient client from the remote ones.
+    fn without_failover(&self, id: &BackendId) -> Option<Backend> {
+        if !self.request?.is_of_ambient_pod() {
+            return None;
+        }
+
+        let route = self.ir.route_that_blocks_failover(id)?;
+        let local = &self.ir.trust().cluster;
+        let mut backend = Backend::clone(self.view.backend(id)?);
+        backend.sources.push(route);
+        backend
+            .port
+            .filter_map(|endpoint| Some(endpoint).filter(|it| it.cluster == *local));
+        Some(backend)
     }
 
     /// Where a sidecar connects to if its Sidecar resource leaves the service out: to the original

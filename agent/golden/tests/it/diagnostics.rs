@@ -129,6 +129,20 @@ async fn explain_shows_plaintext_for_a_host_that_the_sidecar_resource_leaves_out
     );
 }
 
+#[tokio::test]
+async fn explain_shows_no_target_for_a_client_whose_failover_a_route_blocks() {
+    let case = "waypoint/route_blocks_failover";
+    let ambient = explain(case, "demo/db", "shop/till").await;
+    assert_eq!(ambient["targets"], json!([]), "{ambient}");
+    assert_eq!(ambient["sources"], json!(["HTTPRoute demo/db"]));
+
+    let with_sidecar = explain(case, "demo/db", "shop/cart").await;
+    assert_eq!(
+        with_sidecar["targets"][0]["cluster"], "west",
+        "{with_sidecar}"
+    );
+}
+
 /// The first port of a service, with Istio's semantics.
 async fn explain(case: &str, service: &str, pod: &str) -> Value {
     let resources = super::resources(case);
