@@ -92,6 +92,17 @@ impl Endpoint {
         }
     }
 
+    /// Identifies it for session affinity. Unlike the address of a listed endpoint, it does not
+    /// change with the gateways.
+    pub fn lasting_address(&self) -> SocketAddr {
+        match &self.remote {
+            Some(listed) => {
+                remote::placeholder(&format!("{}/{}", self.cluster, listed.selector.id), [])
+            }
+            None => self.unique_address(),
+        }
+    }
+
     /// Whether a sidecar terminates mTLS. It has its own HTTP connections to the application, and
     /// does not forward their end to the client.
     pub fn has_sidecar(&self) -> bool {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use agent_data_plane::Trust;
 use agent_ir::memo::Memo;
 use agent_ir::{Ir, Role};
+use east_west_gateway_route::ClientKey;
 use federation_model::Namespace;
 
 use crate::common::secret;
@@ -13,7 +14,7 @@ use crate::envoy_filter::patches::ProxyPatches;
 use crate::inbound::InboundBuilder;
 use crate::ingress::IngressBuilder;
 use crate::node::NodeInfo;
-use crate::outbound::{OutboundBuilder, PodDestinations};
+use crate::outbound::{OutboundBuilder, PodDestinations, Sessions};
 use crate::resource::{Resource, ResourceType, Resources, Snapshot};
 use crate::security::SecurityFilters;
 use crate::session::Acknowledgement;
@@ -42,6 +43,7 @@ pub struct EnvoyState {
     /// Its identity and settings.
     pub node: NodeInfo,
     destinations: PodDestinations,
+    pub(crate) sessions: Sessions,
     /// Whether its inbound listener has had the chains for late detection.
     pub(crate) has_late_chains: bool,
     pub(crate) telemetry: ProxyTelemetry,
@@ -53,6 +55,7 @@ impl Encoder {
     pub fn connect(&self, node: NodeInfo) -> EnvoyState {
         let telemetry = ProxyTelemetry::new(Arc::clone(&self.instrumented));
         EnvoyState {
+            sessions: Sessions::new(ClientKey::of_name(&node.id)),
             node,
             destinations: PodDestinations::default(),
             has_late_chains: false,
@@ -73,9 +76,14 @@ impl Encoder {
         let mut snapshot = match proxy.role {
             Role::Sidecar(pod) => {
                 let topology = pod.map(|pod| pod.topology.as_slice()).unwrap_or_default();
-                let mut snapshot =
-                    self.outbound
-                        .build(ir, proxy.view(), topology, ipv6, &mut envoy.destinations);
+                let mut snapshot = self.outbound.build(
+                    ir,
+                    proxy.view(),
+                    topology,
+                    ipv6,
+                    &mut envoy.destinations,
+                    &mut envoy.sessions,
+                );
 
                 self.inbound.add(
                     proxy,

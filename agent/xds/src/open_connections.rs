@@ -21,6 +21,7 @@ use std::time::Instant;
 use agent_ir::Ir;
 use tokio::sync::watch;
 
+use self::calls::CalledPort;
 use self::generations::{ALL_CHAINS, Generations};
 use self::promotions::{Observation, PromotionMonitor};
 use self::report::{OpenConnection, Report};
@@ -96,6 +97,8 @@ pub(crate) struct CheckedReport {
     pub(crate) status: ConnectionStatus,
     /// Whether the resources of the Envoy must be computed again.
     pub(crate) needs_update: bool,
+    /// The ports to which the clients of the Envoy have started calls since the previous report.
+    pub(crate) newly_called: Vec<CalledPort>,
 }
 
 impl ConnectionMonitor {
@@ -149,6 +152,7 @@ impl ConnectionMonitor {
         CheckedReport {
             status,
             needs_update: has_changed || checks_clients,
+            newly_called: report.newly_called.clone(),
         }
     }
 

@@ -1,5 +1,6 @@
 //! The resources of a sidecar for the connections of its application.
 
+mod affinity;
 pub(crate) mod capture;
 mod chains;
 pub(crate) mod destination;
@@ -22,6 +23,7 @@ use agent_ir::{
 use agent_policy::{ClientClass, HttpSettings};
 use federation_model::{Namespace, SharedMap};
 
+use self::affinity::StickyPorts;
 use self::pod_destinations::PodRanges;
 use self::scope::Scope;
 use self::tables::Tables;
@@ -33,6 +35,7 @@ use crate::upstream;
 use crate::upstream::external::SharedEndpoints;
 use crate::upstream::{Upstream, endpoint};
 
+pub(crate) use self::affinity::Sessions;
 pub(crate) use self::chains::{pod_chains, port_chains};
 pub(crate) use self::pod_destinations::PodDestinations;
 
@@ -74,6 +77,7 @@ pub(crate) struct OutboundBuilder {
     at_place: Cache<Arc<Vec<Arc<Backend>>>, (usize, Topology), ByName>,
     /// The clusters and endpoints that differ for a class of clients.
     own: BTreeMap<ClientClass, OwnUpstreams>,
+    sticky: StickyPorts,
     /// The clusters of each external port, which the scopes share.
     external: Memo<Arc<Vec<Arc<ExternalPort>>>, Vec<Vec<Upstream>>>,
     scopes: Cache<ScopeInput, (EgressScope, Timeouts), Scope>,
@@ -87,6 +91,7 @@ impl OutboundBuilder {
         topology: &[Topology],
         ipv6: bool,
         pods: &mut PodDestinations,
+        sessions: &mut Sessions,
     ) -> Snapshot {
         if self
             .last
@@ -143,6 +148,8 @@ impl OutboundBuilder {
                     .clone(),
             );
         }
+        let sticky = self.sticky.for_client(view, topology);
+        offer([ResourceSet::default(), sessions.assignments(sticky)]);
         if let Some(names) = view
             .client
             .namespace
@@ -170,6 +177,7 @@ impl OutboundBuilder {
         self.pod_ranges = self.tables.pod_ranges(ir, backends);
         self.timeouts = self.tables.timeouts(backends);
         self.hinted = self.tables.hinted(backends);
+        self.sticky.update(ir, self.tables.sticky(backends));
 
         self.own
             .retain(|class, _| ir.client_backends().contains_key(class));

@@ -105,9 +105,9 @@ pub trait Session: Send + 'static {
     fn requested_clusters(request: &Self::Request) -> &[String];
     /// The secrets that a request subscribes to.
     fn requested_secrets(request: &Self::Request) -> &[String];
-    /// The names and versions of the listeners that Envoy has from an earlier stream. Only the
+    /// The names and versions of the resources that Envoy has from an earlier stream. Only the
     /// delta variant says it.
-    fn held_listeners(_request: &Self::Request) -> Vec<(&str, &str)> {
+    fn held_resources(_request: &Self::Request, _kind: ResourceType) -> Vec<(&str, &str)> {
         Vec::new()
     }
 

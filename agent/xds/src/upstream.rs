@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 
 use agent_data_plane::{HTTP_ALPN, ServicePortId};
 use agent_envoy_api::envoy::config::cluster::v3::Cluster;
-use agent_envoy_api::envoy::config::cluster::v3::cluster::DiscoveryType;
+use agent_envoy_api::envoy::config::cluster::v3::cluster::{DiscoveryType, LbPolicy};
 use agent_envoy_api::envoy::config::endpoint::v3::ClusterLoadAssignment;
 use agent_ir::{Backend, BackendId, Discovery};
 use agent_policy::{Domain, TlsMode};
@@ -28,6 +28,7 @@ use crate::resource::{Resource, ResourceSet};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ClientKind {
     Sidecar,
+    Waypoint,
     Ingress,
     Standalone,
     /// A standalone Envoy outside of the mesh. It reads no metadata, has no traffic policy, and
@@ -71,6 +72,15 @@ pub(crate) fn names(Backend { id, port, .. }: &Backend) -> impl Iterator<Item = 
     [name(id)]
         .into_iter()
         .chain(others.map(|address| SocketAddr::new(*address, id.port.port.get()).to_string()))
+}
+
+/// Whether the session affinity of a Service applies. The load balancer of a DestinationRule
+/// overrides it.
+pub(crate) fn has_affinity(backend: &Backend) -> bool {
+    backend.port.sticky
+        && backend.policy.balancing.is_none()
+        && backend.id.domain != Domain::External
+        && backend.discovery == Discovery::Static
 }
 
 /// The clusters of a sidecar for a backend.
@@ -146,6 +156,12 @@ fn of_backend(name: String, backend: &Backend, proxy: ClientKind) -> Cluster {
     let path = Path::new(backend, alpn);
     let mut cluster = cluster::service(name, port, path, alpn);
 
+    // The first priority of a sidecar has only the endpoint of its session. A hash would keep
+    // retries in that priority.
+    if proxy == ClientKind::Sidecar && has_affinity(backend) {
+        cluster.lb_policy = LbPolicy::RoundRobin.into();
+    }
+
     // While its replacement waits for the bundle of a trust domain, a cluster already gets the new
     // endpoints, and uses its default socket for them. That socket costs memory, so a cluster with
     // only local plaintext endpoints keeps plaintext for that moment.
@@ -181,7 +197,7 @@ fn of_backend(name: String, backend: &Backend, proxy: ClientKind) -> Cluster {
         if let Some(plaintext) = sockets.find(|socket| socket.name == tls::PLAIN) {
             plaintext.transport_socket = origination;
         }
-    } else if proxy == ClientKind::Sidecar
+    } else if matches!(proxy, ClientKind::Sidecar | ClientKind::Waypoint)
         && port.app == AppProtocol::Http
         && id.domain != Domain::External
     {

@@ -87,7 +87,7 @@ impl WaypointBuilder {
         });
         let backends = backends(ir, namespace, waypoint);
         let upstreams = self.upstreams.update(backends, |name, backend| {
-            Upstream::new(name.clone(), backend, ClientKind::Sidecar)
+            Upstream::new(name.clone(), backend, ClientKind::Waypoint)
         });
         let routed = upstreams.iter().map(|(_, upstream)| upstream.as_ref());
         let [clusters, endpoints] =

@@ -4,6 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU64;
 
 use federation_model::EndpointId;
+use federation_model::endpoint_list::stable_hash;
 
 use crate::random::mix;
 
@@ -24,6 +25,11 @@ impl ClientKey {
     pub fn of_port(client: SocketAddr) -> Self {
         let number = mix(number(client.ip()) ^ u64::from(client.port()));
         Self(NonZeroU64::new(number).unwrap_or(NonZeroU64::MIN))
+    }
+
+    /// The key of a client with a name, such as a pod.
+    pub fn of_name(name: &str) -> Self {
+        Self(NonZeroU64::new(stable_hash(&[name])).unwrap_or(NonZeroU64::MIN))
     }
 
     /// The key of all clients that have selected an endpoint.
@@ -56,7 +62,7 @@ impl ClientKey {
     /// The first `limit` of `all` in the order for this client. The chance to be first is
     /// proportional to the weight. A new target or a higher weight only takes clients from others
     /// (weighted rendezvous hashing).
-    pub(crate) fn order<T>(
+    pub fn order<T>(
         self,
         all: impl IntoIterator<Item = T>,
         limit: usize,

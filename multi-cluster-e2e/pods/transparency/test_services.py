@@ -14,7 +14,7 @@ from support.resources import resource, server
 from workload import CLOSED, HTTP, TCP, UNDECLARED
 
 pytestmark = pytest.mark.usefixtures("all_pods")
-# The first path to PLAIN has no mesh. Sidecars cannot refuse a connection, and remember no endpoint.
+# The first path to PLAIN has no mesh. Sidecars cannot refuse a connection.
 WITHOUT_SIDECAR = [
     (LOCAL_PLAIN, "cluster"),
     (LOCAL_PLAIN, "clusterset"),
@@ -119,12 +119,12 @@ def test_client_keeps_its_pod_while_pods_are_added(namespace_with_colors: str) -
 
     with exported("sticky", namespace, {"sticky": "yes"}, HTTP, sessionAffinity="ClientIP"):
         with exported("balanced", namespace, {"sticky": "yes"}, HTTP):
-            wait_on_all(WITHOUT_SIDECAR, [blue], "sticky", namespace, "pods")
+            wait_on_all(PATHS, [blue], "sticky", namespace, "pods")
             label(namespace, "green", "sticky=yes")
             both = sorted([blue, pod_field(namespace, "green", "metadata.name")])
-            wait_on_all(WITHOUT_SIDECAR, both, "balanced", namespace, "pods")
+            wait_on_all(PATHS, both, "balanced", namespace, "pods")
 
-        seen = observe(WITHOUT_SIDECAR, "sticky", namespace, "pods")
+        seen = observe(PATHS, "sticky", namespace, "pods")
         assert all(pods == [blue] for pods in seen.values()), seen
 
 

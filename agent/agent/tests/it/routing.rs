@@ -5,6 +5,7 @@ mod external;
 mod failover;
 mod gateway_api;
 mod pools;
+mod session_affinity;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

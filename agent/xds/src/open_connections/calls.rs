@@ -18,6 +18,8 @@ const ACTIVE_SEPARATOR: char = '@';
 const LOCAL: &str = "local/";
 /// The gauge of open requests, which also counts the connections of TCP proxies.
 pub(super) const OPEN_CALLS: &str = ".upstream_rq_active";
+/// The counter of started requests and connections.
+const STARTED_CALLS: &str = ".upstream_rq_total";
 
 /// A port of a local or an imported service.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,6 +70,17 @@ pub(super) fn busy_cluster(family: &MetricFamily) -> Option<&str> {
 
     let name = str::from_utf8(family.name.as_deref()?).ok()?;
     name.strip_prefix("cluster.")?.strip_suffix(OPEN_CALLS)
+}
+
+/// The port of a cluster, if this is its counter of started calls and has grown.
+pub(super) fn newly_called(family: &MetricFamily) -> Option<CalledPort> {
+    if family.metric.first()?.counter?.value? <= 0.0 {
+        return None;
+    }
+
+    let name = str::from_utf8(family.name.as_deref()?).ok()?;
+    let cluster = name.strip_prefix("cluster.")?.strip_suffix(STARTED_CALLS)?;
+    Some(OpenCalls::parse(cluster)?.to)
 }
 
 /// Reads `local/ADDRESS_PORT`, the name of the statistics of a pod that has no Service address.

@@ -8,7 +8,7 @@ use agent_envoy_api::io::prometheus::client::MetricFamily;
 use agent_policy::{Call, Connection, Sent};
 use federation_model::SpiffeId;
 
-use super::calls::{OpenCalls, busy_cluster, is_positive, parse_pod};
+use super::calls::{CalledPort, OpenCalls, busy_cluster, is_positive, newly_called, parse_pod};
 use super::generations;
 
 /// The scope, the name and the tag of the counter.
@@ -46,7 +46,9 @@ pub(crate) struct Report {
     pub(super) calls: Vec<OpenCalls>,
     /// The same for addresses of pods.
     pub(super) called_pods: Vec<SocketAddr>,
-    /// Whether the Envoy removes these gauges from its reports, as a sidecar of release 0.5 does.
+    /// The ports to which its own clients have started calls.
+    pub(super) newly_called: Vec<CalledPort>,
+    /// Whether the Envoy removes the gauges of open calls from its reports, as a sidecar of release 0.5 does.
     pub(super) hides_calls: bool,
     pub(super) is_draining: bool,
 }
@@ -72,6 +74,7 @@ impl Report {
             is_truncated: series.count() >= MAX_SERIES as usize,
             calls: busy.iter().copied().filter_map(OpenCalls::parse).collect(),
             called_pods: busy.iter().copied().filter_map(parse_pod).collect(),
+            newly_called: metrics.iter().filter_map(newly_called).collect(),
             // The report itself is an open call to the agent.
             hides_calls: busy.is_empty(),
             is_draining: metrics

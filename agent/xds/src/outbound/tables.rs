@@ -12,6 +12,7 @@ use federation_model::SharedMap;
 
 use super::pod_destinations::PodRanges;
 use super::timeouts::{self, Timeouts};
+use crate::upstream::has_affinity;
 
 type RangeSet = KeySet<(IpAddr, u32)>;
 
@@ -26,6 +27,7 @@ pub(super) struct Tables {
     all_timeouts: Memo<SharedMap<BackendId, TcpTimeouts>, Timeouts>,
     hinted: Derived<Backends, BackendId, Arc<Backend>>,
     all_hinted: Memo<Backends, Vec<Arc<Backend>>>,
+    sticky: Derived<Backends, BackendId, Arc<Backend>>,
 }
 
 impl Tables {
@@ -52,6 +54,12 @@ impl Tables {
             .update(backends, |_, backend| timeouts::common(backend));
         self.all_timeouts
             .get(timeouts, |timeouts| timeouts.clone().into_iter().collect())
+    }
+
+    pub(super) fn sticky(&mut self, backends: &Backends) -> Backends {
+        self.sticky.update(backends, |id, backend| {
+            has_affinity(backend).then(|| (id.clone(), Arc::clone(backend)))
+        })
     }
 
     pub(super) fn hinted(&mut self, backends: &Backends) -> Arc<Vec<Arc<Backend>>> {

@@ -78,16 +78,21 @@ impl Envoy {
             });
 
         // Other filter chains would close the connections of the Envoy.
-        let (names, held): (Vec<_>, Vec<_>) = S::held_listeners(request).into_iter().unzip();
+        let listeners = S::held_resources(request, ResourceType::Listener);
+        let (names, held): (Vec<_>, Vec<_>) = listeners.into_iter().unzip();
         let gets_late_chains =
             !self.state.has_late_chains && names.contains(&crate::inbound::late_detection::NAME);
         self.state.has_late_chains |= gets_late_chains;
+
+        let endpoints = S::held_resources(request, ResourceType::Endpoint);
+        let has_sessions = self.state.sessions.restore(&endpoints, Instant::now());
 
         self.connections.restore(&held)
             | self.state.telemetry.history.restore(&held)
             | self.bundles.request(S::requested_secrets(request))
             | gets_late_chains
             | has_new_pods
+            | has_sessions
     }
 
     /// Remembers the services that a request names. Addresses of pods change too often.

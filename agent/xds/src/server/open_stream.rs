@@ -113,10 +113,13 @@ impl<S: Session> OpenStream<S> {
     /// Handles a report of the open connections.
     pub(super) fn check_report(&mut self, server: &XdsServer) {
         let node = &self.envoy.state.node;
-        let checked = self.envoy.connections.check_report(node, Instant::now());
+        let now = Instant::now();
+        let checked = self.envoy.connections.check_report(node, now);
+        let sessions = &mut self.envoy.state.sessions;
+        let has_new_sessions = sessions.record_calls(&checked.newly_called, now);
 
         self.status.report_connections(checked.status);
-        if checked.needs_update {
+        if checked.needs_update || has_new_sessions {
             self.update(server, false);
         }
     }

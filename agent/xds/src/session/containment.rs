@@ -247,8 +247,8 @@ impl Session for Containment {
         Delta::requested_secrets(request)
     }
 
-    fn held_listeners(request: &Self::Request) -> Vec<(&str, &str)> {
-        Delta::held_listeners(request)
+    fn held_resources(request: &Self::Request, kind: ResourceType) -> Vec<(&str, &str)> {
+        Delta::held_resources(request, kind)
     }
 
     fn has_dropped_cluster(request: &Self::Request, name: &str) -> bool {

@@ -143,8 +143,8 @@ impl Session for Delta {
         }
     }
 
-    fn held_listeners(request: &Self::Request) -> Vec<(&str, &str)> {
-        if ResourceType::from_type_url(&request.type_url) != Some(ResourceType::Listener) {
+    fn held_resources(request: &Self::Request, kind: ResourceType) -> Vec<(&str, &str)> {
+        if ResourceType::from_type_url(&request.type_url) != Some(kind) {
             return Vec::new();
         }
         request

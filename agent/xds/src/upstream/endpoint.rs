@@ -44,6 +44,31 @@ pub(crate) fn of_backend(
     )
 }
 
+/// The assignment of a client that prefers one endpoint. Merged with the result of
+/// [`after_preferred`], it has all endpoints.
+pub(crate) fn preferred(
+    cluster_name: String,
+    backend: &Backend,
+    endpoint: &Endpoint,
+) -> eds::ClusterLoadAssignment {
+    let endpoints = vec![endpoint.clone()];
+    reordered(cluster_name, &backend.port, &[Priority { endpoints }], true)
+}
+
+/// All endpoints, one priority lower. Envoy ignores the second entry of the preferred endpoint, so
+/// all clients can share this part.
+pub(crate) fn after_preferred(
+    backend: &Backend,
+    place: Option<&Topology>,
+) -> eds::ClusterLoadAssignment {
+    let mut all = of_backend(String::new(), backend, place);
+    all.endpoints.retain(|it| it.priority < MAX_PRIORITY);
+    for locality in &mut all.endpoints {
+        locality.priority += 1;
+    }
+    all
+}
+
 /// `priorities` can differ from the priorities of the port, from which the transport sockets of the
 /// cluster have their names.
 fn reordered(

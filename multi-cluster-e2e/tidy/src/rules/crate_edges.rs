@@ -238,6 +238,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "agent-inject",
             "agent-ir",
             "agent-policy",
+            "east-west-gateway-route",
             "federation-kit",
             "federation-model",
             "federation-trust",
