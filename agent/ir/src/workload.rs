@@ -124,6 +124,14 @@ impl Workload {
         format!("{}/{}", self.namespace, self.name)
     }
 
+    /// The name of its node. `None` until a pod is scheduled.
+    pub fn node(&self) -> Option<&str> {
+        match self.topology.first()? {
+            Topology::Node(name) => Some(name),
+            Topology::Zone(_) => None,
+        }
+    }
+
     /// Whether it is a virtual machine.
     pub fn is_machine(&self) -> bool {
         self.network

@@ -25,7 +25,6 @@ mod policy_set;
 mod tokens;
 mod truth;
 
-use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::num::NonZeroU16;
 use std::sync::Arc;
@@ -35,7 +34,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Text;
 
-pub use address_ranges::{is_complete, ranges_where};
+pub use address_ranges::{AddressSet, is_complete, ranges_where};
 pub use agent_data_plane::client_rules::{ClientIdentity, Glob, MatchEffect};
 pub use aliases::TrustDomainAliases;
 pub use attachment::{Attachment, NamespaceTargets, PortMap, RoutedPort, TargetService};
@@ -114,10 +113,10 @@ pub struct Condition {
     pub attribute: Attribute,
     /// Whether none may match instead.
     pub is_negated: bool,
-    /// The addresses of the local pods that an [`Attribute::Identity`] names, if their match
-    /// restricts them. A client there matches also without mTLS.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub pod_addresses: BTreeSet<IpAddr>,
+    /// The possible addresses of the local pods that an [`Attribute::Identity`] names, if their
+    /// match restricts them. A client there matches also without mTLS.
+    #[serde(default, skip_serializing_if = "AddressSet::is_empty")]
+    pub pod_addresses: AddressSet,
 }
 
 impl Condition {
@@ -125,7 +124,7 @@ impl Condition {
         Self {
             attribute,
             is_negated,
-            pod_addresses: BTreeSet::new(),
+            pod_addresses: AddressSet::default(),
         }
     }
 }

@@ -40,16 +40,16 @@ pub mod telemetry;
 mod text;
 
 pub use access::{
-    AMBIGUOUS_PATH, Attachment, Attribute, Authorization, AuthorizationPolicy, AuthorizationRule,
-    Authorizer, AuthorizerBody, AuthorizerProtocol, ByNamespace, Call, ClaimHeader, ClientIdentity,
-    Condition, Connection, ConnectionChecks, Decision, EffectivePolicies, EnforcementPoint,
-    ExportScopes, GatewayTarget, Glob, HttpAuthorizer, HttpSettings, IpRange, LimitScope,
-    MatchEffect, NamedRule, NamespaceTargets, PathNormalization, PolicyAction, PolicyKey,
-    PolicySet, PolicyStage, PolicyTarget, PortMap, RateLimitPolicy, RequestAuthentication,
-    RequestLimit, RoutedPort, RuleSet, SecurityPolicies, SelectedPolicies, Selection, Selective,
-    Sent, TargetService, TokenHeader, TokenIssuer, TokenKeys, TrustDomainAliases, Truth,
-    USE_WAYPOINT, Verdict, any_reading, gateway_labels, glob_regex, is_complete, path_condition,
-    ranges_where, selects_gateways,
+    AMBIGUOUS_PATH, AddressSet, Attachment, Attribute, Authorization, AuthorizationPolicy,
+    AuthorizationRule, Authorizer, AuthorizerBody, AuthorizerProtocol, ByNamespace, Call,
+    ClaimHeader, ClientIdentity, Condition, Connection, ConnectionChecks, Decision,
+    EffectivePolicies, EnforcementPoint, ExportScopes, GatewayTarget, Glob, HttpAuthorizer,
+    HttpSettings, IpRange, LimitScope, MatchEffect, NamedRule, NamespaceTargets, PathNormalization,
+    PolicyAction, PolicyKey, PolicySet, PolicyStage, PolicyTarget, PortMap, RateLimitPolicy,
+    RequestAuthentication, RequestLimit, RoutedPort, RuleSet, SecurityPolicies, SelectedPolicies,
+    Selection, Selective, Sent, TargetService, TokenHeader, TokenIssuer, TokenKeys,
+    TrustDomainAliases, Truth, USE_WAYPOINT, Verdict, any_reading, gateway_labels, glob_regex,
+    is_complete, path_condition, ranges_where, selects_gateways,
 };
 pub use action::{Action, HeaderChanges, PathRewrite, Redirect, RedirectPort};
 pub use alias::AliasRoutes;

@@ -14,7 +14,10 @@ use agent_ir::{PodNetwork, TopologyHints};
 use agent_objects::service_labels::{LabelSettings, Labels, metrics_ports};
 use agent_objects::{LocalObjects, ObjectKey, Resource, RouteObject, Slices, Table};
 use federation_model::export::{Protocol, SessionAffinity};
-use federation_model::{AppProtocol, Namespace, PortName, ServiceId, ServicePort, SharedMap, Zone};
+use federation_model::{
+    AppProtocol, Namespace, PortName, ServiceId, ServicePort, SharedMap, UnixMillis, Zone,
+};
+use ipnet::IpNet;
 use k8s_openapi::api::core::v1::{Service, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
@@ -35,6 +38,9 @@ use crate::ingress::NamespaceLabels;
 
 /// The Services of a cluster.
 pub type Services = SharedMap<ServiceId, Arc<MeshService>>;
+
+/// The `podCIDRs` of each node.
+pub type NodeRanges = SharedMap<Arc<str>, Vec<IpNet>>;
 
 /// What sidecars need to know about their cluster. Successive versions share their unchanged
 /// entries, so clones and comparisons are cheap.
@@ -62,6 +68,7 @@ pub struct MeshObjects {
     pub service_waypoints: SharedMap<ServiceId, String>,
     /// The zones of nodes.
     pub zones: SharedMap<Arc<str>, Arc<Zone>>,
+    pub pod_ranges: NodeRanges,
     /// The routes of services and Gateways, for their status.
     pub routes: SharedMap<RouteKey, Arc<RouteObject>>,
 }

@@ -141,7 +141,7 @@ impl Translator {
         let objects = &source.objects;
         let workloads = self.workloads(objects, mesh, input.trust_domain);
         let resources = self.security_policies(objects, input.shared_policies, input.trust_domain);
-        let resources = self.with_pod_addresses(resources, &workloads);
+        let resources = self.with_pod_addresses(resources, &workloads, &mesh.pod_ranges);
 
         let steps = &mut self.failover;
         let services = steps

@@ -22,6 +22,7 @@ use federation_model::TrustDomain;
 use self::classes::ClassTable;
 use self::named_pods::NamedPods;
 use self::targets::{TargetTable, Targets};
+use crate::cluster::NodeRanges;
 use crate::ingress::Ingresses;
 use crate::translator::Context;
 use crate::{Input, Translator};
@@ -103,8 +104,9 @@ impl Translator {
         &mut self,
         policies: Arc<SecurityPolicies>,
         workloads: &Workloads,
+        ranges: &NodeRanges,
     ) -> Arc<SecurityPolicies> {
-        self.security.named_pods.add_to(policies, workloads)
+        self.security.named_pods.add_to(policies, workloads, ranges)
     }
 
     /// Selects and lowers the policies of each class of workloads and ingress gateways. Also
@@ -118,7 +120,8 @@ impl Translator {
     ) -> (Arc<Policies>, Vec<Problem>) {
         let own = &input.clusterset.trust.trust_domain;
         let resources = self.security_policies(input.objects, input.shared_policies, own);
-        let resources = self.with_pod_addresses(resources, context.workloads);
+        let resources =
+            self.with_pod_addresses(resources, context.workloads, &input.mesh.pod_ranges);
 
         let steps = &mut self.security;
         let targets = steps.targets.update(context, &resources, waypoints);

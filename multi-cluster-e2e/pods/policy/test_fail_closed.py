@@ -4,6 +4,7 @@ import json
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from functools import partial
 
 import pytest
 
@@ -144,6 +145,25 @@ def test_change_closes_connections_only_if_it_denies_one() -> None:
         with revoked(f"spiffe://west.lab/ns/{MESHED}/sa/default"):
             assert held.result(60) == "closed"
     wait_for(lambda: LOCAL.call("status", SERVER), 200)
+
+
+def test_denied_pod_stays_out_before_its_status_has_an_address() -> None:
+    # The kubelet reports the address only after this hook.
+    request = f"curl -sS -o /dev/null -w '%{{http_code}} ' 'http://{SERVER}:{HTTP}/?[1-5]'"
+    hook = {"postStart": {"exec": {"command": ["sh", "-c", f"{request} >/tmp/statuses"]}}}
+    early = deployment("early", PLAIN, container(lifecycle=hook))
+    early["spec"]["template"]["spec"]["serviceAccountName"] = "early"
+    in_early = partial(kubectl, "-n", PLAIN, "exec", "deployment/early", "--")
+    deny = policy(action="DENY", rules=[{"from": [{"source": {"serviceAccounts": [f"{PLAIN}/early"]}}]}])
+
+    with applied(resource("ServiceAccount", "early", PLAIN), early, deny):
+        wait_ready(PLAIN, "early")
+        wait_for(lambda: in_early("sh", "-c", request).split(), ["403"] * 5)
+
+        with LOCAL_PLAIN.during("load", SERVER, False) as other_client:
+            replace_pods(PLAIN, "early")
+        assert in_early("cat", "/tmp/statuses").split() == ["403"] * 5
+        assert list(other_client.result()) == ["200"]
 
 
 def test_sidecar_leaves_the_address_of_a_revoked_pod() -> None:

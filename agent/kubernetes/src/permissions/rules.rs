@@ -46,7 +46,7 @@ pub const RULES: &[Rule] = &[
         "",
         "nodes",
         READ,
-        "zones of pods, and addresses of the gateways if their Service has the type NodePort",
+        "zones and address ranges of pods, and addresses of the gateways if their Service has the type NodePort",
     ),
     rule(Cluster, "", "pods", &["list", "watch"], "knows the owners of addresses, for exports and imports"),
     rule(Cluster, "cilium.io", "ciliumnodes", &["list", "watch"], LOCAL_ADDRESSES),

@@ -1,10 +1,61 @@
-//! Turns conditions on CIDR blocks into plain ranges of addresses.
+//! Sets of addresses, as CIDR blocks and as plain ranges.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ops::RangeInclusive;
 
+use ipnet::IpNet;
+use serde::{Deserialize, Serialize};
+
 use super::IpRange;
+
+/// Addresses, as sorted blocks that do not overlap.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AddressSet(Vec<IpNet>);
+
+impl FromIterator<IpRange> for AddressSet {
+    fn from_iter<I: IntoIterator<Item = IpRange>>(blocks: I) -> Self {
+        let blocks = blocks.into_iter().map(|IpRange(block)| block).collect();
+        Self(IpNet::aggregate(&blocks))
+    }
+}
+
+impl AddressSet {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn contains(&self, address: IpAddr) -> bool {
+        let index = self.0.partition_point(|block| block.broadcast() < address);
+        self.0.get(index).is_some_and(|it| it.contains(&address))
+    }
+
+    pub fn blocks(&self) -> impl Iterator<Item = IpNet> {
+        self.0.iter().copied()
+    }
+}
+
+impl IpRange {
+    /// The blocks in this range of a node from which a new pod can get its address. CNIs keep the
+    /// first two addresses for the node.
+    pub fn free_blocks(self, mut used: BTreeSet<IpAddr>) -> Vec<Self> {
+        let first = self.0.network();
+        used.insert(first);
+        used.extend(step(first, 1));
+        blocks_without(self.0.trunc(), &used)
+    }
+}
+
+fn blocks_without(block: IpNet, used: &BTreeSet<IpAddr>) -> Vec<IpRange> {
+    let mut inside = used.range(block.network()..=block.broadcast());
+    if inside.next().is_none() {
+        return vec![IpRange(block)];
+    }
+
+    // A single address has no halves.
+    let halves = block.subnets(block.prefix_len() + 1).into_iter().flatten();
+    halves.flat_map(|half| blocks_without(half, used)).collect()
+}
 
 /// The addresses for which `includes` is true. Its result may change only at the ends of `blocks`.
 pub fn ranges_where<'a>(

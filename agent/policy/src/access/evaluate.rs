@@ -1,14 +1,13 @@
 //! Whether a rule matches a request or connection. `agent/xds/src/security/condition.rs` encodes
 //! the same rules for Envoy, and tests compare both.
 
-use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use federation_model::TrustDomain;
 
 use super::{
-    Attribute, AuthorizationRule, Call, ClientIdentity, Condition, EnforcementPoint, Glob, IpRange,
-    MatchEffect, Sent, Truth, path_condition,
+    AddressSet, Attribute, AuthorizationRule, Call, ClientIdentity, Condition, EnforcementPoint,
+    Glob, IpRange, MatchEffect, Sent, Truth, path_condition,
 };
 use crate::{Request, SecurityBehavior};
 
@@ -40,7 +39,7 @@ impl Evaluator<'_> {
     }
 
     /// The local east-west gateway also connects for pods without an identity.
-    fn is_named_pod(&self, addresses: &BTreeSet<IpAddr>) -> Truth {
+    fn is_named_pod(&self, addresses: &AddressSet) -> Truth {
         let client = self.call.client;
         let has_identity =
             client.is_some_and(|it| !it.is_gateway() || it.trust_domain() != self.own);
@@ -49,7 +48,7 @@ impl Evaluator<'_> {
         }
 
         Truth::of_known(self.call.connection.source, |source| {
-            addresses.contains(&source.to_canonical())
+            addresses.contains(source.to_canonical())
         })
     }
 

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use federation_model::{SpiffeId, TrustDomain};
 
 use super::{
-    Attribute, Authorization, AuthorizationPolicy, AuthorizationRule, Call, ClientIdentity,
-    Condition, Connection, EffectivePolicies, Glob, IpRange, MatchEffect, RuleSet,
+    AddressSet, Attribute, Authorization, AuthorizationPolicy, AuthorizationRule, Call,
+    ClientIdentity, Condition, Connection, EffectivePolicies, Glob, IpRange, MatchEffect, RuleSet,
     SecurityPolicies, Sent, Verdict, ranges_where,
 };
 
@@ -34,8 +34,8 @@ impl SecurityPolicies {
         clients
     }
 
-    /// Sets [`Condition::pod_addresses`]. `pods` has the addresses of each local identity.
-    pub fn add_pod_addresses(&mut self, pods: &BTreeMap<&SpiffeId, Vec<IpAddr>>) {
+    /// Sets [`Condition::pod_addresses`]. `pods` has the possible addresses of each local identity.
+    pub fn add_pod_addresses(&mut self, pods: &BTreeMap<&SpiffeId, Vec<IpRange>>) {
         let policies = self.rules.values_mut().chain(self.shared.values_mut());
         for policy in policies.flat_map(|named| named.values_mut()) {
             if policy.restricted_clients().next().is_none() {
@@ -59,7 +59,7 @@ impl AuthorizationPolicy {
     pub fn rules_without_pod_addresses(&self) -> Vec<AuthorizationRule> {
         let mut policy = self.clone();
         for condition in policy.client_conditions_mut() {
-            condition.pod_addresses.clear();
+            condition.pod_addresses = AddressSet::default();
         }
         policy.rules
     }
@@ -104,7 +104,7 @@ impl Authorization {
     /// Whether a rule restricts the pod at this address by its identity.
     pub fn names_pod_at(&self, address: IpAddr) -> bool {
         let mut conditions = self.conditions();
-        conditions.any(|condition| condition.pod_addresses.contains(&address))
+        conditions.any(|condition| condition.pod_addresses.contains(address))
     }
 
     /// The blocks to which the rules compare the address of a client.
@@ -116,8 +116,7 @@ impl Authorization {
             {
                 blocks.extend(listed);
             }
-            let pods = condition.pod_addresses.iter();
-            blocks.extend(pods.map(|address| IpRange((*address).into())));
+            blocks.extend(condition.pod_addresses.blocks().map(IpRange));
         }
         blocks
     }

@@ -1,16 +1,13 @@
 //! Conditions of policies, as Envoy checks them. `agent/policy/src/access/evaluate.rs` evaluates the
 //! same rules without Envoy.
 
-use std::collections::BTreeSet;
-use std::net::IpAddr;
-
 use agent_envoy_api::envoy::config::core::v3::CidrRange;
 use agent_envoy_api::envoy::config::rbac::v3 as rbac;
 use agent_envoy_api::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use agent_envoy_api::envoy::r#type::matcher::v3::{PathMatcher, StringMatcher, path_matcher};
 use agent_policy::{
-    AMBIGUOUS_PATH, Attribute, AuthorizationRule, ClientIdentity, Condition, EnforcementPoint,
-    Glob, IpRange, MatchEffect, SecurityBehavior, glob_regex, path_condition,
+    AMBIGUOUS_PATH, AddressSet, Attribute, AuthorizationRule, ClientIdentity, Condition,
+    EnforcementPoint, Glob, IpRange, MatchEffect, SecurityBehavior, glob_regex, path_condition,
 };
 use federation_model::TrustDomain;
 use ipnet::IpNet;
@@ -179,10 +176,9 @@ impl RuleEncoder<'_> {
     }
 
     /// The clients at these addresses that have no identity of their own.
-    fn named_pods(self, addresses: &BTreeSet<IpAddr>) -> rbac::Principal {
+    fn named_pods(self, addresses: &AddressSet) -> rbac::Principal {
         let is_unnamed = one_client(vec![not(any_identity()), gateway(self.own.as_str())]);
-        let blocks = addresses.iter().map(|address| IpNet::from(*address));
-        all_clients(vec![is_unnamed, peers_in(blocks)])
+        all_clients(vec![is_unnamed, peers_in(addresses.blocks())])
     }
 
     fn host(self, host: &Glob, effect: MatchEffect) -> HeaderMatchSpecifier {

@@ -9,10 +9,11 @@ use agent_inject::ProxyUser;
 use agent_objects::{ObjectKey, Resource, RouteObject};
 use agent_translate::cluster::{MeshObjects, MeshPod, MeshService};
 use federation_model::{Namespace, ServiceId, Zone};
+use ipnet::IpNet;
 
 use super::local::LocalIndex;
 
-/// Follows the objects of the other indexes. Without proxies it has no routes and no zones.
+/// Follows the objects of the other indexes. Without proxies it has no routes and no nodes.
 #[derive(Debug, Default)]
 pub(in crate::source) struct MeshIndex {
     has_proxies: bool,
@@ -96,6 +97,16 @@ impl MeshIndex {
     pub(in crate::source) fn set_zone(&mut self, node: &Arc<str>, zone: Option<Zone>) {
         if self.has_proxies {
             self.objects_changed |= self.objects.zones.set(node, zone.map(Arc::new));
+        }
+    }
+
+    pub(in crate::source) fn set_pod_ranges(
+        &mut self,
+        node: &Arc<str>,
+        ranges: Option<Vec<IpNet>>,
+    ) {
+        if self.has_proxies {
+            self.objects_changed |= self.objects.pod_ranges.set(node, ranges);
         }
     }
 

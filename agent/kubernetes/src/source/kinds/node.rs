@@ -1,10 +1,12 @@
-//! Nodes: the addresses of a gateways' Service of type NodePort, and the zones of sidecars.
+//! Nodes: the addresses of a gateways' Service of type NodePort, and the zones and address ranges of
+//! pods.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use agent_objects::{Document, Finding, ObjectKey, Resource};
 use federation_model::Zone;
+use ipnet::IpNet;
 use serde::Deserialize;
 
 use super::namespace::Metadata;
@@ -33,7 +35,16 @@ pub(in crate::source) struct Node {
 struct Manifest {
     metadata: Metadata,
     #[serde(default)]
+    spec: Spec,
+    #[serde(default)]
     status: Status,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Spec {
+    #[serde(rename = "podCIDRs")]
+    pod_ranges: Vec<IpNet>,
 }
 
 #[derive(Default, Deserialize)]
@@ -78,7 +89,11 @@ impl WatchedKind for Nodes {
     }
 
     fn decode(&self, document: &Document<'_>) -> Result<Insert, Finding> {
-        let Manifest { metadata, status } = document.parse_fast()?;
+        let Manifest {
+            metadata,
+            spec,
+            status,
+        } = document.parse_fast()?;
         let ready = status
             .conditions
             .iter()
@@ -100,12 +115,14 @@ impl WatchedKind for Nodes {
         let name = document.key().name.clone();
         Ok(Box::new(move |index| {
             index.mesh.set_zone(&name, node.zone.clone());
+            index.mesh.set_pod_ranges(&name, Some(spec.pod_ranges));
             Touched::gateways(index.gateways.set_node(name, node))
         }))
     }
 
     fn remove(&self, key: &ObjectKey, index: &mut Index) -> Touched {
         index.mesh.set_zone(&key.name, None);
+        index.mesh.set_pod_ranges(&key.name, None);
         Touched::gateways(index.gateways.nodes.remove(&key.name).is_some())
     }
 
