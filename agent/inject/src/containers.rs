@@ -8,7 +8,7 @@ use crate::resources::{DefaultResources, requirements};
 use crate::{ProxyUser, Settings, bootstrap, capture};
 
 /// The name of the container with Envoy.
-pub(crate) const PROXY: &str = "isthmus-proxy";
+pub const PROXY: &str = "isthmus-proxy";
 /// The name of the init container that redirects connections.
 pub(crate) const CAPTURE: &str = "isthmus-capture";
 const VOLUME: &str = "isthmus-identity";

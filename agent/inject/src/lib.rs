@@ -28,6 +28,7 @@ use serde_json::{Map, Value, json};
 
 pub use self::client_address::ClientAddress;
 use self::client_address::FixedSource;
+pub use self::containers::PROXY as PROXY_CONTAINER;
 use self::options::{Annotations, InvalidAnnotation, PodOptions};
 use self::resources::DefaultResources;
 pub use self::user::ProxyUser;

@@ -9,7 +9,9 @@ use agent_data_plane::ServicePortId;
 use agent_data_plane::sidecars::PortSet;
 use agent_data_plane::workload_info::WorkloadInfo;
 use agent_policy::Source;
-use federation_model::{AppProtocol, Namespace, ServiceId, SharedMap, SpiffeId, TrustDomain};
+use federation_model::{
+    AppProtocol, Namespace, ServiceId, SharedMap, SpiffeId, TrustDomain, UnixMillis,
+};
 
 use crate::{PodNetwork, Topology, WorkloadClass};
 
@@ -34,6 +36,8 @@ pub struct Workload {
     pub info: Arc<WorkloadInfo>,
     /// The proxy that serves it.
     pub mode: DataPlaneMode,
+    /// When its sidecar was last killed while an application of the pod ran.
+    pub sidecar_killed_at: Option<UnixMillis>,
     /// The ports to which clients connect with mTLS.
     pub mtls_accepted: PortSet,
     /// The ports that accept only mTLS.
@@ -106,6 +110,7 @@ impl Workload {
             labels: Arc::default(),
             info: Arc::default(),
             mode: DataPlaneMode::Outside,
+            sidecar_killed_at: None,
             mtls_accepted: PortSet::default(),
             mtls_required: PortSet::default(),
             mtls_sources: Vec::new(),

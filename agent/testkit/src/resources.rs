@@ -192,6 +192,7 @@ impl Resources {
                     inbound_ports: PortSet::all(),
                     node: text("/spec/nodeName"),
                     network: None,
+                    sidecar_killed_at: None,
                     gateway: istio::is_gateway(&annotations).then(|| {
                         ProxyConfig::from_annotations(&annotations)
                             .unwrap()

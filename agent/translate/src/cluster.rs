@@ -146,6 +146,8 @@ pub struct MeshPod {
     pub workload: Arc<WorkloadInfo>,
     /// The ports whose connections are redirected to the sidecar.
     pub inbound_ports: PortSet,
+    /// When its sidecar was last killed while an application of the pod ran.
+    pub sidecar_killed_at: Option<UnixMillis>,
     /// Its node; `None` until it is scheduled.
     pub node: Option<String>,
     /// Set for a gateway whose Deployment the user owns.

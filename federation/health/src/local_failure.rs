@@ -60,11 +60,14 @@ pub enum FailureKind {
     ConnectionsDirect,
     /// An east-west gateway has refused connections because of a limit of its own.
     GatewayLimitReached,
+    /// A sidecar was killed while its application ran. The peers of its TCP connections saw no
+    /// error.
+    SidecarKilled,
 }
 
 impl FailureKind {
     /// All kinds.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 23] = [
         Self::WatchesFailing,
         Self::WritesRejected,
         Self::DnsNotForwarded,
@@ -87,6 +90,7 @@ impl FailureKind {
         Self::FailoverRestricted,
         Self::ConnectionsDirect,
         Self::GatewayLimitReached,
+        Self::SidecarKilled,
     ];
 
     /// The code in JSON, metrics and messages.
@@ -114,6 +118,7 @@ impl FailureKind {
             Self::FailoverRestricted => "failover_restricted",
             Self::ConnectionsDirect => "connections_direct",
             Self::GatewayLimitReached => "gateway_limit_reached",
+            Self::SidecarKilled => "sidecar_killed",
         }
     }
 
@@ -166,6 +171,9 @@ impl FailureKind {
             }
             Self::GatewayLimitReached => {
                 format!("an east-west gateway of {cluster} refuses connections")
+            }
+            Self::SidecarKilled => {
+                format!("TCP transfers in {cluster} may have ended early without an error")
             }
             Self::LinkLossy => format!("{cluster} avoids a link that loses packets"),
         }

@@ -7,7 +7,8 @@ from functools import partial
 import pytest
 
 from support.callers import LOCAL, LOCAL_PLAIN, PLAIN_AND_SIDECAR, REMOTE, REMOTE_PLAIN
-from support.lab import MESHED, PLAIN, Json, applied, apply, host, kubectl, pod_field, replace_pods, wait_for
+from support.cli import problems
+from support.lab import MESHED, PLAIN, Json, applied, apply, host, kubectl, pod_field, replace_pods, wait_for, wait_ready
 from support.resources import INGRESS, container, deployment, resource, server, wait_reachable
 from workload import GRPC_GO, HTTP, HTTPS, PAUSE_SECONDS, TCP
 
@@ -81,12 +82,29 @@ def test_tcp_probe_passes_as_soon_as_its_port_is_open() -> None:
         assert kubectl("-n", MESHED, "exec", "deployment/opening", "-c", "app", "--", *command).split() == ["503", "200"]
 
 
+def with_access_to_sidecar(name: str) -> Json:
+    """A Deployment whose application can send signals to Envoy."""
+    pods = deployment(name, MESHED, container(command=["sleep", "infinity"], securityContext={"runAsUser": 0}))
+    pods["spec"]["template"]["spec"]["shareProcessNamespace"] = True
+    return pods
+
+
+def test_check_names_a_killed_sidecar() -> None:
+    with applied(with_access_to_sidecar("killed")):
+        wait_ready(MESHED, "killed")
+        assert "sidecar_killed" not in problems()
+
+        # The times in the status of a container are whole seconds.
+        kubectl("-n", MESHED, "exec", "deployment/killed", "-c", "app", "--", "sh", "-c", "sleep 1; pkill -KILL -x envoy")
+        pod = pod_field(MESHED, "killed", "metadata.name")
+        wait_for(lambda: f"{MESHED}/{pod}" in problems().get("sidecar_killed", ""), True)
+    wait_for(lambda: "sidecar_killed" in problems(), False)
+
+
 @pytest.mark.slow
 def test_pod_is_ready_with_a_slow_sidecar_but_not_with_a_hung_one() -> None:
-    pods = deployment("hung", MESHED, container(command=["sleep", "infinity"], securityContext={"runAsUser": 0}))
-    pods["spec"]["template"]["spec"]["shareProcessNamespace"] = True
     ready = partial(pod_field, MESHED, "hung", 'status.conditions[?(@.type=="Ready")].status')
-    with applied(pods):
+    with applied(with_access_to_sidecar("hung")):
         wait_for(ready, "True")
         kubectl("-n", MESHED, "exec", "deployment/hung", "-c", "app", "--", "pkill", "-STOP", "-x", "envoy")
         time.sleep(18)

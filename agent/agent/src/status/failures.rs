@@ -20,11 +20,14 @@ use crate::report_limits;
 /// API server.
 const GRACE: Duration = Duration::from_secs(10);
 /// No retry resolves these. A script that drains nodes must see the first two before its next step.
-const WITHOUT_GRACE: [FailureKind; 3] = [
+const WITHOUT_GRACE: [FailureKind; 4] = [
     FailureKind::NodeUnreachable,
     FailureKind::ReplicasShareNode,
     FailureKind::GatewayLimitReached,
+    FailureKind::SidecarKilled,
 ];
+/// How long a killed sidecar is reported.
+const KILL_LIFETIME_MILLIS: u64 = 15 * 60_000;
 
 /// Since when each kind of failure has lasted.
 #[derive(Debug, Default)]
@@ -92,6 +95,7 @@ impl StatusPage {
             ),
             (FailureKind::FailoverRestricted, self.restricted_failovers()),
             (FailureKind::ConnectionsDirect, self.direct_active_exports()),
+            (FailureKind::SidecarKilled, self.killed_sidecars()),
             (FailureKind::LinkLossy, self.lossy_links()),
             (FailureKind::TermConflict, self.term_conflicts()),
             (
@@ -170,6 +174,23 @@ impl StatusPage {
                 )
             })
             .collect()
+    }
+
+    fn killed_sidecars(&self) -> Vec<String> {
+        let Some(published) = self.ir.borrow().clone() else {
+            return Vec::new();
+        };
+
+        let now = self.now();
+        let mut causes = Vec::new();
+        for pod in published.ir.workloads.iter() {
+            if let Some(killed_at) = pod.sidecar_killed_at
+                && now.since(killed_at) < KILL_LIFETIME_MILLIS
+            {
+                causes.push(format!("the sidecar of {} was killed", pod.key()));
+            }
+        }
+        causes
     }
 
     fn lossy_links(&self) -> Vec<String> {

@@ -37,6 +37,7 @@ fn mesh(name: &str) -> MeshObjects {
         gateway: None,
         network: None,
         is_in_node_network: false,
+        sidecar_killed_at: None,
     };
 
     let port = MeshPort {

@@ -189,6 +189,7 @@ mod tests {
                 gateway: None,
                 network: None,
                 is_in_node_network: false,
+                sidecar_killed_at: None,
             };
 
             (

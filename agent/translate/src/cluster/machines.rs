@@ -77,6 +77,7 @@ pub(super) fn as_pods(owners: &AddressOwners, entries: &Table<WorkloadEntry>) ->
                 gateway: None,
                 network: Some(network.into()),
                 is_in_node_network: false,
+                sidecar_killed_at: None,
             };
 
             Some((pod_key(key), pod.into()))

@@ -1,5 +1,6 @@
 //! Decodes a pod, for the agent and for the checks of `isthmus upgrade`.
 
+mod containers;
 mod network;
 
 use std::collections::BTreeMap;
@@ -87,6 +88,10 @@ struct Status {
     pod_ips: Vec<PodIp>,
     #[serde(rename = "hostIP")]
     host_ip: String,
+    #[serde(rename = "initContainerStatuses")]
+    init_containers: Vec<containers::Status>,
+    #[serde(rename = "containerStatuses")]
+    containers: Vec<containers::Status>,
 }
 
 #[derive(Deserialize)]
@@ -144,6 +149,10 @@ impl MeshPod {
             is_in_node_network: node
                 .is_ok_and(|node| addresses.iter().any(|pod| is_same_network(*pod, node))),
             addresses,
+            sidecar_killed_at: containers::sidecar_killed_at(
+                &status.init_containers,
+                &status.containers,
+            ),
             node: spec.node_name,
             gateway: metadata.labels.contains_key(GATEWAY_POD_LABEL).then(|| {
                 ProxyConfig::from_annotations(&metadata.annotations)

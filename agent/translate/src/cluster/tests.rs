@@ -185,6 +185,7 @@ fn pod() -> MeshPod {
         gateway: None,
         network: None,
         is_in_node_network: false,
+        sidecar_killed_at: None,
     }
 }
 

@@ -103,6 +103,7 @@ impl WorkloadTable {
             labels: Arc::clone(&pod.labels),
             info: Arc::clone(&pod.workload),
             mode: mode(&self.mesh, key, pod),
+            sidecar_killed_at: pod.sidecar_killed_at,
             topology: topology(&self.mesh, pod),
             network: pod.network.clone(),
             ..Workload::new(

@@ -74,6 +74,10 @@ impl Problem {
                 kind: FailureKind::FailoverRestricted | FailureKind::ConnectionsDirect,
                 ..
             }) => "kubectl get networkpolicies,authorizationpolicies -A".to_owned(),
+            Self::Local(LocalFailure {
+                kind: FailureKind::SidecarKilled,
+                ..
+            }) => "kubectl -n NAMESPACE describe pod POD".to_owned(),
             Self::TokenNeeded { cluster } => format!("isthmus token create --cluster {cluster}"),
             Self::ClockDiffers { .. } => "timedatectl status".to_owned(),
             Self::SharedCa { .. }

@@ -100,6 +100,7 @@ fn translate_with(global_hosts: GlobalHostSettings, resources: &[Value]) -> Tran
         gateway: None,
         network: None,
         is_in_node_network: false,
+        sidecar_killed_at: None,
     };
 
     let mut mesh = MeshObjects::from_files(&objects);

@@ -226,6 +226,7 @@ fn denied_pods(namespace: &str, is_exported: bool) -> Vec<String> {
         gateway: None,
         network: None,
         is_in_node_network: false,
+        sidecar_killed_at: None,
     };
 
     let pods = [
