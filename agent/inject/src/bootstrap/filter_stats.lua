@@ -39,7 +39,9 @@ local function is_read(data, at, stop)
   -- These gauges show the connections that a promotion or a revocation must close.
   local is_open = name:find("^cluster%..*%.upstream_rq_active$") or name:find("^listener_manager%.total_.*_draining$")
   local is_import = name:find("^cluster%.[^./]+/[^./]+_%d+%..*upstream_")
-  if not (is_standard or is_open or is_import) then return false end
+  -- This counter shows whether the client still needs its session affinity.
+  local is_local_call = name:find("^cluster%.local/[^./]+/[^./]+%.upstream_rq_total$")
+  if not (is_standard or is_open or is_import or is_local_call) then return false end
   -- The first field of a gauge (2), a counter (3) or a summary (4) is zero if nothing has happened.
   from, after = find(data, at, stop, 4, 4)
   local kind

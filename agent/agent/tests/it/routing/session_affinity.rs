@@ -32,7 +32,8 @@ async fn wait_for_reports(sidecar: &Sidecar, count: usize) {
 }
 
 async fn keeps_the_first_pod(protocol: &str) {
-    let mut sidecar = Sidecar::start().await;
+    // This Envoy filters its reports as in a pod.
+    let mut sidecar = Sidecar::start_with(Some(&[])).await;
     let mut endpoints = vec![sidecar.start_pod("first").await];
     scale(&mut sidecar, protocol, &endpoints).await;
     assert_eq!(sidecar.get_on_new_connection("web").await, "first");
