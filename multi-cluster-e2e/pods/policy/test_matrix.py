@@ -65,8 +65,8 @@ class Cell(NamedTuple):
 
     @property
     def source(self) -> str:
-        """A machine has no route to pods, so their nodes translate their addresses."""
-        is_translated = self.proxy == "machine" and self.caller.namespace != MACHINE
+        """A machine has no route to pods, so their nodes translate their addresses. An east-west gateway sees them before that."""
+        is_translated = self.proxy == "machine" and self.caller.namespace != MACHINE and not self.hides_address
         return "192.0.2.1" if is_translated else address(self.caller.namespace, "client", self.caller.cluster)
 
     @property
@@ -127,7 +127,10 @@ RULES: dict[str, tuple[str, Callable[[Cell], bool]]] = {
     "allow namespace": (source("ALLOW", f"namespaces: [{MESHED}, {PLAIN}]"), lambda cell: cell.caller == LOCAL),
     "allow remote cluster": (source("ALLOW", "principals: [east.lab/*]"), lambda cell: cell.caller.cluster == "east"),
     "allow namespace suffix": (source("ALLOW", f"namespaces: ['*{MESHED[1:]}']"), lambda cell: cell.caller == LOCAL),
-    "deny namespace": (source("DENY", f"namespaces: [{PLAIN}]"), lambda cell: cell.caller != REMOTE_PLAIN),
+    "deny namespace": (
+        source("DENY", f"namespaces: [{PLAIN}]"),
+        lambda cell: cell.caller != REMOTE_PLAIN and cell.source != address(PLAIN, "client"),
+    ),
     "deny without principal": (source("DENY", "notPrincipals: ['*']"), lambda cell: cell.has_local_identity),
     "deny remote workload": (
         source("DENY", f"principals: [east.lab/ns/{MESHED}/sa/default]"),
