@@ -112,19 +112,21 @@ fn waits_for_address(pod: &Workload) -> bool {
     pod.addresses.is_empty() && pod.network.is_some()
 }
 
-/// The part of a node's range that no workload uses. It is empty if a pod of another node is in the
+/// The part of a node's range that no pod uses. It is empty if a pod of another node is in the
 /// range: the CNI then ignores these ranges, and can have given any of the addresses to a node.
 fn free_blocks(range: IpNet, node: &str, workloads: &Workloads) -> Vec<IpRange> {
     let first = range.network();
     let following = workloads.by_address().after(Bound::Included(&first));
 
     let mut used = BTreeSet::new();
-    for (address, pods) in following.take_while(|(address, _)| range.contains(*address)) {
-        let mut nodes = pods.iter().filter_map(|pod| pod.node());
-        if nodes.any(|other| other != node) {
-            return Vec::new();
+    for (address, all) in following.take_while(|(address, _)| range.contains(*address)) {
+        // A denied namespace could register a virtual machine at the address of its next pod.
+        for pod in all.iter().filter(|it| !it.is_machine()) {
+            if pod.node().is_some_and(|other| other != node) {
+                return Vec::new();
+            }
+            used.insert(*address);
         }
-        used.insert(*address);
     }
     IpRange(range).free_blocks(used)
 }

@@ -1,4 +1,5 @@
-use agent_ir::Topology;
+use agent_data_plane::machine::Registration;
+use agent_ir::{PodNetwork, Topology};
 use agent_policy::{PolicyTarget, RootNamespaces};
 use federation_model::testing::parse;
 use serde_json::json;
@@ -87,4 +88,26 @@ fn range_that_the_cni_ignores_denies_nothing() {
         pod("team", "job", "a", None),
     ];
     assert_eq!(denied(&mut NamedPods::default(), &pods), ["fd00:1::9"]);
+}
+
+#[test]
+fn virtual_machine_opens_no_address_for_a_starting_pod() {
+    let registration = Registration {
+        uid: String::new(),
+        token_hash: String::new(),
+        key_hash: None,
+        has_reported: false,
+        ports: BTreeSet::new(),
+    };
+    let network = PodNetwork {
+        machine: Some(registration),
+        ..PodNetwork::default()
+    };
+    let machine = Workload {
+        network: Some(network.into()),
+        ..pod("team", "machine:fake", "a", Some("10.1.0.3"))
+    };
+
+    let pods = [machine, pod("team", "job", "a", None)];
+    assert!(denied(&mut NamedPods::default(), &pods).contains(&"10.1.0.3"));
 }
